@@ -43,6 +43,10 @@ var worksOfLevel11 = []changedWork{
 		before: "true", across: "false", after: "false",
 	},
 	{
+		what: "a loop whose variables do not fit into its worker", begin: beginTooLarge, finish: finishTooLarge,
+		before: "3, names --memory: false", across: "3, names --memory: true", after: "3, names --memory: true",
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},
@@ -160,4 +164,22 @@ func finishStretchedSum(m *mixed, name string) string {
 	m.must(m.ResumeQueue(m.ctx, name+"-adder"))
 	m.mustRun("task", "wait", name+"-add")
 	return m.valueOf(name+"-adder", "sum")
+}
+
+// beginTooLarge starts a loop with 600 KiB of variables, which waits for the worker of finishTooLarge.
+func beginTooLarge(m *mixed, name string) {
+	large := name + "-large"
+	m.mustRun("exec", large, "n, pad := 0, make([]byte, 600<<10)")
+	m.mustRun("exec", "--detach", "--id", large, "--label", "for="+large, "--rounds", "3", "--store-every", "1h", large, "n++; pad[n]++")
+}
+
+func finishTooLarge(m *mixed, name string) string {
+	large := name + "-large"
+	join := strings.Join(m.nodes.Addrs(), ",")
+	stop := startWorker(m.t, m.prepare(current, "worker", "--join", join, "--name", large, "--label", "for="+large, "--memory", "1MiB"))
+	m.mustRun("task", "wait", large)
+	stop()
+	l, err := m.Loop(m.ctx, large)
+	m.must(err)
+	return fmt.Sprintf("%s, names --memory: %t", m.valueOf(large, "n"), strings.Contains(l.StoresBecause, "--memory of 1 MiB"))
 }

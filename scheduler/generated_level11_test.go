@@ -12,7 +12,7 @@ import (
 var level11 = levelPair{
 	newer:       11,
 	avoided:     []string{"ID of a removed task", "removal of last files"},
-	newFeatures: []string{"receive files", "free files"},
+	newFeatures: []string{"receive files", "free files", "shortage of a worker"},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
 		ordinaryUse: "TestJobKeepsItsRemovedFailure",

@@ -13,16 +13,17 @@ import (
 var stretchSubject = subject{
 	name: "stretches",
 	features: []string{"loop", "run rounds", "stop a loop", "submit", "message", "resumption", "prepared namespaces", "failure",
-		"lost draft", "outdated draft", "lose a worker", "small portions"},
+		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "small portions"},
 	frequent: []string{"store now and then", "shared entry"},
 	actions:  []action{{"run rounds", 14, (*history).runRounds}},
 }
 
 const (
-	wrongDraft   faultKind = "a task gets a draft that its worker cannot have"
-	passedDraft  faultKind = "other work uses a namespace that has a draft"
-	partialStore faultKind = "a store commits in some members only, or after its loss"
-	fallingRound faultKind = "the number of stored rounds falls"
+	wrongDraft       faultKind = "a task gets a draft that its worker cannot have"
+	passedDraft      faultKind = "other work uses a namespace that has a draft"
+	partialStore     faultKind = "a store commits in some members only, or after its loss"
+	unheededShortage faultKind = "a stretch begins although a worker lacks the memory"
+	fallingRound     faultKind = "the number of stored rounds falls"
 )
 
 // runRounds lets the tasks of loops succeed for a while, so that other actions meet open stretches.
@@ -44,6 +45,7 @@ func (h *history) runRounds() (reported bool) {
 			if a.maySend() && a.roll("sends", 3) == 0 {
 				a.sendMessage()
 			}
+			a.lacksMemory()
 			reported = a.deliver() || reported
 		})
 	}
@@ -57,12 +59,21 @@ func (a *attempt) losesDraft() bool {
 	switch {
 	case a.hasDraft() && a.happens("lost draft", 12):
 		a.Status, a.Cause = DraftLost, "killed"
+		a.lacksMemory()
 	case a.hasDraft() && a.happens("outdated draft", 12):
 		a.Draft++
 	default:
 		return false
 	}
 	return true
+}
+
+// lacksMemory can add a shortage to the report of a task whose loop has stretches.
+func (a *attempt) lacksMemory() {
+	isAllowed := a.s.Level >= level11.newer && a.drafts[attemptOf(a.task)].Cell != nil
+	if isAllowed && a.happens("shortage of a worker", 40) {
+		a.Shortage = "too large"
+	}
 }
 
 // storeMark names the variable that each member sets in the store of a stretch.
@@ -172,6 +183,9 @@ func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
 	k := w.find(d.Stretch)
 	if k == nil {
 		loop, _, _ := strings.Cut(t.ID, "/")
+		if reason := h.s.StepInfo(loop, nil).StoresBecause; strings.Contains(reason, "lacks memory") {
+			h.fail(unheededShortage, "stretch %d begins, but %s", d.Stretch, reason)
+		}
 		k = &watchedStretch{number: d.Stretch, loop: loop, group: group, members: map[string]*memberDraft{}}
 		for _, name := range group {
 			k.members[name] = &memberDraft{version: versionOf(h, name)}

@@ -26,7 +26,7 @@ func TestShortageStoresTheStretchAndLosesNothing(t *testing.T) {
 		s.runToRound(4)
 		s.reportShortage(Success)
 		s.runToRound(5)
-		reason, done := tooLarge, uint64(4+roundsAfterShortage)
+		reason, done := tooLarge, uint64(3+roundsAfterShortage)
 		if s.state.Level < heededShortages {
 			reason, done = "", 1
 		}

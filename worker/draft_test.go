@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/run/agent/attempts"
 	"farm/namespace"
 	"farm/worker/internal/drafttest"
 )
@@ -72,6 +73,7 @@ func TestGeneratedStretchesOfCells(t *testing.T) {
 type stretchOfCells struct {
 	*leader
 	counts map[string]uint64
+	memory int64 // for which the cells of run ask
 }
 
 func startStretch(t *testing.T, change func(*Setup)) stretchOfCells {
@@ -80,7 +82,7 @@ func startStretch(t *testing.T, change func(*Setup)) stretchOfCells {
 		change(c)
 	})
 	l.onReport = settleReport
-	return stretchOfCells{l, map[string]uint64{}}
+	return stretchOfCells{leader: l, counts: map[string]uint64{}}
 }
 
 // create runs an ordinary cell in a new namespace.
@@ -94,6 +96,9 @@ func (s stretchOfCells) run(name, source string) *api.Complete {
 	task := fmt.Sprint(name, "-", s.counts[name])
 	in := s.inNamespace(name, 1, task, source, nil)
 	in.GetAssign().Step = &api.StepPlace{Stretch: 1, Draft: s.counts[name], Stores: source == ""}
+	if s.memory > 0 {
+		in.GetAssign().Resources = &api.Resources{Memory: s.memory}
+	}
 	s.counts[name]++
 	s.send(in)
 	return s.report(task, 1)
@@ -181,4 +186,33 @@ func TestKillInAnOrdinaryRound(t *testing.T) {
 			t.Errorf("with MayRepeat %v, the report is %v", mayRepeat, c)
 		}
 	}
+}
+
+// The requests of the slots add up to the whole offer, but the tasks use little of it.
+func TestRequestLeavesDraftsInTheirChildren(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Slots, c.Memory = 2, 2<<30 })
+	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
+	s.memory = 1 << 30
+	s.run("a", "list[0]++")
+	s.eachChild(func(c *child) { c.supplement = 1 << 20 }) // as with larger variables
+	if c := s.run("a", "list[0]++"); c.Ending != api.Ending_SUCCESS || s.countKeepers() != 1 {
+		t.Errorf("%d children keep a draft after the report %v", s.countKeepers(), c)
+	}
+}
+
+func TestLargeDraftsGetFurtherChildren(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Slots, c.MaxChildren, c.Parts = 1, 1, newMemoryParts() })
+	s.w.agent.Lock()
+	s.w.cells.largePlaces = 2
+	s.w.agent.Unlock()
+	for _, name := range []string{"a", "b", "c"} {
+		s.create(name, fmt.Sprintf("list := make([]byte, %d)", attempts.LargeDraftBytes))
+		s.run(name, "list[0]++")
+	}
+	if n := s.countKeepers(); n != 2 {
+		t.Errorf("%d children keep a draft, want 2", n)
+	}
+	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "a"}})
+	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "b"}})
+	s.awaitStats("the end of the further children", func(st Stats) bool { return st.Children == 1 })
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/scheduler"
@@ -137,6 +138,13 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		c, ok := cmd.(*scheduler.Complete)
 		if ok {
 			n.uploadChunks(c)
+		}
+		if ok && c.Shortage != "" { // as in package dispatch
+			n.machine.View(func(s *scheduler.State) {
+				if !feature.DraftShortages.In(s.Level) {
+					c.Shortage = ""
+				}
+			})
 		}
 		if ok && c.Yield != nil {
 			n.machine.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })

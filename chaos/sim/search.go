@@ -89,7 +89,7 @@ func (f *Found) Report(out io.Writer) {
 	fmt.Fprintf(out, "%d tasks refused and %d attempts discarded for lack of memory, %d entries with pending changes\n", s.crowdedOut, s.discarded, s.divided)
 	if s.rounds > 0 {
 		fmt.Fprintf(out, "%d rounds, %d tasks resumed with their step, %d namespaces restored by an undo\n", s.rounds, s.repaired, s.restored)
-		fmt.Fprintf(out, "%d stretches stored, %d lost\n", s.stores, s.dropped)
+		fmt.Fprintf(out, "%d stretches stored, %d lost, %d stores for lack of memory\n", s.stores, s.dropped, s.tight)
 	}
 	if s.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",

@@ -61,6 +61,15 @@ func (d *planner) addStretchedLoop() {
 // storeEvery returns the interval of the loop. It is a few rounds, or most of them.
 func (p *Plan) storeEvery() time.Duration { return p.Task * time.Duration(10+p.Seed%3*100) }
 
+// draftLimits returns the memory of each worker. In a quarter of the plans, the variables of the loop
+// outgrow it: each round adds about 12 bytes to each member.
+func (p *Plan) draftLimits() attempts.DraftLimits {
+	if p.Seed%4 != 3 {
+		return attempts.DraftLimits{}
+	}
+	return attempts.DraftLimits{Offered: 400 * int64(1+p.Seed/4%4), Own: 300, OwnSetting: "its --own-memory"}
+}
+
 // runInStretchedLoop completes the report of a task.
 func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 	place, r, items := x.Place(), report.Complete, x.cachedItems()
@@ -76,7 +85,7 @@ func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 		k.after(k.w.plan.Task/4, func() {
 			k.tracker.Limits.Own = 1
 			k.tracker.Evict(0)
-			k.tracker.Limits.Own = 0
+			k.tracker.Limits = k.w.plan.draftLimits()
 		})
 	}
 	total, _ := strconv.Atoi(items[totalKey])
@@ -150,6 +159,9 @@ func (c *checker) checkStretchedLoop(x *expectedStep) {
 	}
 	if int(got.Done) > x.loop.round+1 {
 		c.w.stats.stores++
+	}
+	if strings.Contains(got.StoresBecause, "lacks memory") && int(got.Done) > x.loop.round {
+		c.w.stats.tight++
 	}
 	c.w.stats.dropped += int(got.Losses) - x.loop.losses
 	x.loop.round, x.loop.losses = int(got.Done), int(got.Losses)

@@ -77,6 +77,7 @@ type EventCounts struct {
 	restored int // members in which a step was undone
 	stores   int // that have committed several rounds
 	dropped  int // lost stretches
+	tight    int // rounds that were stored because a worker lacked memory
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -123,6 +124,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.restored += o.restored
 	s.stores += o.stores
 	s.dropped += o.dropped
+	s.tight += o.tight
 	s.Snapshots += o.Snapshots
 }
 

@@ -106,3 +106,28 @@ func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
 		t.Errorf("after the end of the keeper, the report is %v", c)
 	}
 }
+
+// The worker need not have the variables of a stretch that begins in a new process.
+func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
+	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
+	run := func(name string, count uint64, load *api.Load) *api.Complete {
+		place := &api.StepPlace{Stretch: 1, Draft: count}
+		return w.Run(&api.Assign{Task: fmt.Sprint(name, count), Namespace: name, Epoch: 1, Load: load, Step: place}, drafttest.Usual, "x")
+	}
+	killLast := func() {
+		pid := w.pid
+		w.Kill()
+		w.awaitDeath(pid)
+	}
+	declared := w.Run(&api.Assign{Task: "first", Namespace: "first", Epoch: 1, Load: &api.Load{}}, drafttest.Usual, "x").Put
+	run("declared", 0, &api.Load{Version: 1, Items: declared})
+	killLast()
+	if c := run("declared", 1, nil); c.Ending != api.Ending_DRAFT_LOST {
+		t.Errorf("the process has encoded its changes: %v", c)
+	}
+	run("empty", 0, &api.Load{})
+	killLast()
+	if c := run("empty", 1, nil); string(c.GetOutcome().GetValue()) != `"x"` {
+		t.Errorf("the items lack the first call: %v", c)
+	}
+}

@@ -18,3 +18,14 @@ func (r *Ring) Take(from, last int) {
 		farm.VoteToStop()
 	}
 }
+
+// Grid has a large field.
+type Grid struct{ Cells []byte }
+
+func (g *Grid) Step() int {
+	if g.Cells == nil {
+		g.Cells = make([]byte, 7<<20)
+	}
+	g.Cells[0]++
+	return int(g.Cells[0])
+}
