@@ -33,7 +33,7 @@ var needed = map[string][]string{
 		"scheduler.ReceiveFiles", "scheduler.FreeFiles", "scheduler.State.FilesCanGiveWay", "scheduler.State.LoopsBySpace",
 		"scheduler.JournalSpace", "scheduler.Journal.Space", "replica/apiconv.LargestLoops",
 	},
-	"package leases answers a worker that asks about its idle drafts": {"scheduler.DraftHolder"},
+	"package leases answers a worker that asks about its idle drafts": {"scheduler.State.DraftHolder"},
 	"package leases passes on why drafts do not fit into a worker":    {"scheduler.Complete.Shortage"},
 }
 

@@ -49,10 +49,10 @@ func (l *stepStore) countsAsRepair(changes *trail, t *TaskRecord, level uint64) 
 	return true
 }
 
-// addRepair gives the repair by a task outside all steps an entry on the trail.
-func (s *State) addRepair(l *trail, n *NamespaceRecord, t *TaskRecord) {
+// addRepair gives the repair by a task outside all steps an entry on the trail. order is State.Order.
+func (l *trail) addRepair(n *NamespaceRecord, t *TaskRecord, order uint64) {
 	if t.Kind != Run {
-		l.since = s.Order // for wasReset
+		l.since = order // for wasReset
 	}
 	l.steps = append(l.steps, trailStep{serial: t.Order, base: n.Version, complete: true, isRepair: true})
 }

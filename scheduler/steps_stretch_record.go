@@ -76,7 +76,7 @@ func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 
 // DraftHolder returns the worker whose draft of a namespace belongs to a stretch. It returns "" if that
 // stretch is not open.
-func DraftHolder(s *State, namespace string, stretch uint64) string {
+func (s *State) DraftHolder(namespace string, stretch uint64) string {
 	x := s.steps.members[namespace]
 	if x == nil || x.stretch.number != stretch {
 		return ""

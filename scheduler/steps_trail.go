@@ -153,7 +153,7 @@ func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	isLook := t.Kind == Run && len(l.steps) > 0 && d.onlyImports(n, c)
 	switch {
 	case !isLook && x == nil && s.steps.countsAsRepair(l, t, s.Level):
-		s.addRepair(l, n, t)
+		l.addRepair(n, t, s.Order)
 		d.saveItems(l, n, c)
 	case t.Kind != Run:
 		d.removeTrail(n)

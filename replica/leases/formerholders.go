@@ -54,7 +54,7 @@ func (x *Session) forgetCopy(name string) {
 // answerIdleDrafts tells the worker which of its idle drafts no task will continue.
 func (x *Session) answerIdleDrafts(s *scheduler.State) {
 	for _, d := range x.idleDrafts {
-		if scheduler.DraftHolder(s, d.GetNamespace(), d.GetStretch()) != x.worker {
+		if s.DraftHolder(d.GetNamespace(), d.GetStretch()) != x.worker {
 			x.link.Push(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: d}})
 		}
 	}
