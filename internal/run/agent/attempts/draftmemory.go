@@ -1,6 +1,7 @@
 package attempts
 
 import (
+	"container/list"
 	"fmt"
 	"slices"
 )
@@ -68,6 +69,10 @@ func (b *draftBytes) add(other draftBytes, sign int64) {
 // draftMemory is the part of a Tracker that limits its drafts.
 type draftMemory struct {
 	draftBytes
+	// members has the namespaces whose last attempts were in stretches, the most recent one first.
+	// A full cache asks for room after each task, and can have 200,000 other namespaces.
+	members list.List
+
 	stores      []*Attempt // that encode their drafts, or wait for the leader's answer
 	storeBytes  int64      // their variables
 	afterStores []*CachedNamespace
@@ -82,7 +87,7 @@ type draftMemory struct {
 // counts the memory of its process and evicts the namespace if necessary, so an executor need not.
 // The namespace can be nil.
 func (ns *CachedNamespace) AwaitsDraft() bool {
-	if !ns.IsLargeDraft() || !ns.inStretches || ns.Items == nil {
+	if !ns.IsLargeDraft() || !ns.inStretches() || ns.Items == nil {
 		return false
 	}
 	return !ns.hasOpenDraft() || ns.draft.storing
@@ -93,9 +98,24 @@ func (ns *CachedNamespace) IsLargeDraft() bool { return ns != nil && ns.ItemByte
 
 // recordInStretches follows the attempt whose turn it is in a namespace.
 func (t *Tracker) recordInStretches(a *Attempt) {
-	if ns := a.Namespace; ns.inStretches != a.InStretch() {
-		ns.inStretches, ns.held = a.InStretch(), 0
+	switch ns := a.Namespace; {
+	case ns.inStretches() && a.InStretch():
+		t.drafts.members.MoveToFront(ns.member)
+	case a.InStretch():
+		ns.member = t.drafts.members.PushFront(ns)
 		t.updateMemory(ns)
+	case ns.inStretches():
+		t.drafts.removeMember(ns)
+		t.updateMemory(ns)
+	}
+}
+
+func (ns *CachedNamespace) inStretches() bool { return ns.member != nil }
+
+func (d *draftMemory) removeMember(ns *CachedNamespace) {
+	if ns.inStretches() {
+		d.members.Remove(ns.member)
+		ns.member, ns.held = nil, 0
 	}
 }
 
@@ -105,7 +125,7 @@ func (ns *CachedNamespace) variableBytes() int64 { return max(ns.ItemBytes, ns.h
 
 // measureDraft returns the memory of a namespace in stretches, and the bytes that its large items lack.
 func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
-	if !ns.inStretches {
+	if !ns.inStretches() {
 		return b, 0
 	}
 	b.all = ns.variableBytes()
@@ -242,11 +262,26 @@ func (t *Tracker) endStore(a *Attempt) {
 	d.afterStores = nil
 }
 
+// limitMembers evicts the namespaces between two stretches whose processes do not fit beside the
+// drafts. It then sheds chunks, until all namespaces fit into so many bytes.
+func (t *Tracker) limitMembers(limit int64) {
+	d := &t.drafts
+	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && d.all > d.open && d.all > t.variableLimit() }
+	for e := d.members.Back(); e != nil && hasTooManyProcesses(); {
+		ns := e.Value.(*CachedNamespace)
+		e = e.Prev()
+		t.evictIfUnused(ns)
+	}
+	for e := d.members.Back(); e != nil && t.MemoryBytes > limit; e = e.Prev() {
+		t.shed(e.Value.(*CachedNamespace))
+	}
+}
+
 // shed frees the chunks of a namespace in stretches, as far as the farm has them.
 func (t *Tracker) shed(ns *CachedNamespace) {
 	hasChanges := func(a *Attempt) bool { return !a.InStretch() || a.stores }
 	isRead := t.reads.copies[ns.Name] != nil // the copy can share the items
-	if !ns.inStretches || ns.running != nil || isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
+	if ns.running != nil || isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
 		return
 	}
 	for key, x := range ns.Large {

@@ -135,6 +135,17 @@ func TestFullCacheShedsChunksAndKeepsDrafts(t *testing.T) {
 	m.pin("a2", 6*mib)
 }
 
+func TestFullCacheVisitsOnlyWhatItEvicts(t *testing.T) {
+	m := newMemoryTest(t)
+	m.runOrdinary("cached", variableOf(mib))
+	m.recent.PushFront("a visit to this entry panics")
+	m.keep("a1", mib)
+	m.Evict(mib)
+	if m.namespaces["cached"] != nil {
+		t.Error("the cache stays too full")
+	}
+}
+
 func TestRunningTaskKeepsItsChunks(t *testing.T) {
 	m := newMemoryTest(t)
 	m.runOrdinary("a1", variableOf(mib))

@@ -40,9 +40,9 @@ type CachedNamespace struct {
 	draft        *draft // nil unless a stretch has changed the namespace, see draft.go
 
 	// See draftmemory.go.
-	inStretches  bool       // its last attempt was in a stretch
-	held         int64      // memory that its last keeper has measured, in bytes
-	countedDraft draftBytes // as counted in Tracker.drafts
+	member       *list.Element // in draftMemory.members, or nil
+	held         int64         // memory that its last keeper has measured, in bytes
+	countedDraft draftBytes    // as counted in Tracker.drafts
 
 	queue     []*Attempt // waiting attempts, in the leader's order
 	running   *Attempt
@@ -305,6 +305,7 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
 	t.drafts.add(ns.countedDraft, -1)
+	t.drafts.removeMember(ns)
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
 	ns.loseDraft("the namespace has left the worker") // for DraftRef.IsDropped
 	ns.draft = nil
@@ -367,23 +368,20 @@ func (t *Tracker) MakeRoom(cacheBytes int64) {
 	if t.Limits.Own > 0 { // a store arrives in a frame, which is then copied
 		limit = min(limit, max(t.Limits.Own, cacheBytes)-2*d.storeBytes)
 	}
-	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && d.all > d.open && d.all > t.variableLimit() }
-	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; e = e.Prev() {
-		t.shed(e.Value.(*CachedNamespace))
-	}
-	for e := t.recent.Back(); e != nil && (t.MemoryBytes > limit || hasTooManyProcesses()); {
+	t.limitMembers(limit)
+	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
-		if ns.inUse() || ns.hasOpenDraft() {
-			continue
+		if isShed := ns.countedBytes < ns.ItemBytes/2; !isShed {
+			t.evictIfUnused(ns)
 		}
-		isShed := ns.countedBytes < ns.ItemBytes/2
-		freesCache := t.MemoryBytes > limit && !isShed
-		freesProcess := ns.inStretches && hasTooManyProcesses()
-		if freesCache || freesProcess {
-			t.removeNamespace(ns)
-			t.out.Forgot(ns.Name)
-		}
+	}
+}
+
+func (t *Tracker) evictIfUnused(ns *CachedNamespace) {
+	if !ns.inUse() && !ns.hasOpenDraft() {
+		t.removeNamespace(ns)
+		t.out.Forgot(ns.Name)
 	}
 }
 
