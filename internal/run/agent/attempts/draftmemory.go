@@ -69,8 +69,8 @@ func (b *draftBytes) add(other draftBytes, sign int64) {
 // draftMemory is the part of a Tracker that limits its drafts.
 type draftMemory struct {
 	draftBytes
-	// members has the namespaces whose last attempts were in stretches, the most recent one first.
-	// A full cache asks for room after each task, and can have 200,000 other namespaces.
+	// members has the namespaces whose last attempts were in stretches, the most recent one first,
+	// until releaseIdleMembers. A full cache asks for room after each task, and can have 200,000 others.
 	members list.List
 
 	stores      []*Attempt // that encode their drafts, or wait for the leader's answer

@@ -198,6 +198,34 @@ func TestStoredNamespacesMakeRoomForDrafts(t *testing.T) {
 	}
 }
 
+func TestEndedLoopLeavesOrdinaryNamespaces(t *testing.T) {
+	m := newMemoryTest(t)
+	m.Evict(7 * mib)
+	m.keep("a1", 5*mib)
+	m.keep("a2", 5*mib)
+	m.keep("b1", mib)
+	m.settle(m.encode(m.next("a1", true), 5*mib), 0)
+	first, now := m.namespaces["a1"], time.Time{}.Add(idleDraftTime)
+	m.TakeIdleDrafts(now)
+	if !first.AwaitsDraft() {
+		t.Error("the first member loses its process while the store goes on")
+	}
+	m.settle(m.encode(m.next("a2", true), 5*mib), 0)
+	last := m.namespaces["a2"]
+	now = now.Add(idleDraftTime)
+	last.draft.used = now
+	m.TakeIdleDrafts(now)
+	if first.AwaitsDraft() || !last.AwaitsDraft() {
+		t.Errorf("the idle member awaits a draft: %v; the one that has just stored: %v", first.AwaitsDraft(), last.AwaitsDraft())
+	}
+	m.TakeIdleDrafts(now.Add(idleDraftTime))
+	m.Evict(mib)
+	if len(m.namespaces) != 1 || m.drafts.all != mib {
+		t.Errorf("the worker keeps %d namespaces, and counts %+v", len(m.namespaces), m.drafts.draftBytes)
+	}
+	m.keep("b1", mib)
+}
+
 func TestYoungStretchGivesWay(t *testing.T) {
 	m := newMemoryTest(t)
 	m.runOrdinary("b1", variableOf(6*mib))
