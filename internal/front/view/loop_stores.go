@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"unicode"
 
 	"farm/internal/work/wording"
 	"farm/tasks"
@@ -66,7 +68,7 @@ const maxToldReasons = 10
 type LoopNews struct {
 	hasBegun bool
 	losses   int
-	reasons  map[string]bool // the values of StoresBecause that the user has seen
+	reasons  map[string]bool // the values of StoresBecause that the user has seen, without their digits
 	toldStop bool
 	told     map[string]bool // see Untold
 }
@@ -80,9 +82,11 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 		n.losses = l.Losses
 		lines = append(lines, fmt.Sprintf("loop %s repeats the rounds since its last store: %s", l.ID, l.LastLoss))
 	}
-	isNewReason := l.StoresBecause != "" && !n.reasons[l.StoresBecause]
+	// The sizes in a shortage of memory can change with each round.
+	reason := strings.Join(strings.FieldsFunc(l.StoresBecause, unicode.IsDigit), "")
+	isNewReason := reason != "" && !n.reasons[reason]
 	if isNewReason && len(n.reasons) < maxToldReasons {
-		n.reasons[l.StoresBecause] = true
+		n.reasons[reason] = true
 		lines = append(lines, fmt.Sprintf("loop %s stores more often than every %v, because %s", l.ID, l.StoreEvery, l.StoresBecause))
 	}
 	if l.Stopping && hasUnstoredRounds(l) && !n.toldStop {

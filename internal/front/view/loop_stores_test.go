@@ -44,6 +44,10 @@ func TestEachNewsOfALoopComesOnce(t *testing.T) {
 	expect()
 	l.StoresBecause = "a task has kept files"
 	expect()
+	l.StoresBecause = "its loops have 99 MiB of variables"
+	expect("loop heat stores more often than every 1m0s, because its loops have 99 MiB of variables")
+	l.StoresBecause = "its loops have 100 MiB of variables"
+	expect()
 	l.Stopping = true
 	expect("loop heat stores round 17 before it stops")
 }
