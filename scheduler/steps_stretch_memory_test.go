@@ -25,6 +25,9 @@ func TestShortageStoresTheStretchAndLosesNothing(t *testing.T) {
 		s.do(stretchedLoop(20, false))
 		s.runToRound(4)
 		s.reportShortage(Success)
+		if got := s.loop().StoresBecause; got != "" {
+			t.Errorf("before the end of the round, the loop stores because %q", got)
+		}
 		s.runToRound(5)
 		reason, done := tooLarge, uint64(3+roundsAfterShortage)
 		if s.state.Level < heededShortages {

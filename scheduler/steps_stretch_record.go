@@ -119,7 +119,8 @@ func (x *stepRecord) describeStretches() StretchInfo {
 	if h.every != 0 && h.streak >= explainedStreak {
 		v.StoresBecause = storeCauses[h.cause]
 	}
-	if h.every != 0 && h.shortage.lasts() {
+	// The first reports of a round have the sizes of only some members, so the text waits for its end.
+	if h.every != 0 && h.shortage.lasts() && h.cause == byShortage {
 		v.StoresBecause = h.shortage.text
 	}
 	return v
