@@ -33,8 +33,9 @@ var needed = map[string][]string{
 		"scheduler.ReceiveFiles", "scheduler.FreeFiles", "scheduler.State.FilesCanGiveWay", "scheduler.State.LoopsBySpace",
 		"scheduler.JournalSpace", "scheduler.Journal.Space", "replica/apiconv.LargestLoops",
 	},
-	"package leases answers a worker that asks about its idle drafts": {"scheduler.State.DraftHolder"},
-	"package leases passes on why drafts do not fit into a worker":    {"scheduler.Complete.Shortage"},
+	"package leases answers a worker that asks about its idle drafts":       {"scheduler.State.DraftHolder"},
+	"package leases passes on why drafts do not fit into a worker":          {"scheduler.Complete.Shortage"},
+	"a drain, a stopping node and --idle-exit wait for the store of a loop": {"scheduler.UnstoredDrafts", "worker.Stats.HasDrafts"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

@@ -47,6 +47,10 @@ var worksOfLevel11 = []changedWork{
 		before: "3, names --memory: false", across: "3, names --memory: true", after: "3, names --memory: true",
 	},
 	{
+		what: "the losses of a loop whose node is drained", begin: func(*mixed, string) {}, finish: drainDuringStretch,
+		before: "1", across: "0", after: "0",
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},
@@ -182,4 +186,26 @@ func finishTooLarge(m *mixed, name string) string {
 	l, err := m.Loop(m.ctx, large)
 	m.must(err)
 	return fmt.Sprintf("%s, names --memory: %t", m.valueOf(large, "n"), strings.Contains(l.StoresBecause, "--memory of 1 MiB"))
+}
+
+// drainDuringStretch drains the node of a loop that is ahead of its namespace, and returns the loop's losses.
+func drainDuringStretch(m *mixed, name string) string {
+	counter, id := name+"-counter", name+"-count"
+	m.awaitWorkers()
+	m.mustRun("exec", counter, "n := 0")
+	m.mustRun("exec", "--detach", "--id", id, "--rounds", "1000000", "--store-every", "1h", counter, "n++")
+	m.until("the loop has begun no stretch", func() bool {
+		l, err := m.Loop(m.ctx, id)
+		m.must(err)
+		return l.RunningRound > l.Done+2
+	})
+	holder, err := m.command(current, "ns", "show", "-o", "{{.worker}}", counter)
+	m.must(err)
+	m.mustRun("node", "drain", strings.TrimSpace(holder))
+	_, err = m.StopLoop(m.ctx, id)
+	m.must(err)
+	l, _ := m.WaitLoop(m.ctx, id, nil) // its error is the stop
+	m.mustRun("node", "drain", "--undo", strings.TrimSpace(holder))
+	m.must(m.DropLoop(m.ctx, id))
+	return fmt.Sprint(l.Losses)
 }

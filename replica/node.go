@@ -297,13 +297,14 @@ func (n *Node) stopFor(ctx context.Context, reason error) error {
 }
 
 func (n *Node) stop(ctx context.Context) error {
-	n.serving.Store(false)
+	wasServing := n.serving.Swap(false)
 	if n.store != nil && n.store.Raft != nil {
 		n.store.Raft.Leave()
 	}
 	if n.health != nil {
 		n.health.Shutdown()
 	}
+	began := time.Now()
 	if n.stopWorker != nil {
 		n.stopWorker() // it returns unstarted tasks while a leader can still accept them
 	}
@@ -312,6 +313,9 @@ func (n *Node) stop(ctx context.Context) error {
 		case <-n.workerDone:
 		case <-ctx.Done():
 		}
+	}
+	if wasServing {
+		n.awaitStoresOfPeers(ctx, began)
 	}
 	if n.store != nil && n.store.Leads() {
 		n.copies.TidyAlone(ctx)

@@ -228,10 +228,12 @@ func (s *State) Step(c Command) Result {
 		r = s.purge(c)
 	case *Return:
 		s.correctEnd(c)
+		s.holders.followReturn(c, s.moment())
 		r = s.returnAttempts(c)
 	case *WorkerUp:
 		r = s.welcomeWorker(c)
 	case *WorkerLost:
+		s.holders.followLoss(c, s.moment())
 		r = s.loseResumably(c.Worker, func() Result { return s.workerLost(c) })
 	case *WorkerSilent:
 		r = s.loseResumably(c.Worker, func() Result { return s.workerSilent(c) })

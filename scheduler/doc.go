@@ -43,6 +43,7 @@
 //	unfolded        the finished tasks whose results wait for an ordered fold
 //	removals        the removed jobs of which tasks may remain
 //	steps           the steps and loops, with their stretches and journals
+//	holders         the workers with drafts, and the tasks that are bound to those that drain
 //	workers         the workers with their tasks
 //	health          the failures of each work on each worker
 //	queues          the settings and limits of queues
@@ -148,7 +149,7 @@
 //	advanceLoop    begins a round when all tasks of the round before have succeeded
 //	beginStretch   opens a stretch, if the loop has an interval and an ordinary round has succeeded
 //	createCells    creates the parts, which are assigned like other tasks
-//	placeOnDraft   keeps a member with a draft on its holder
+//	placeOnDraft   keeps a member with a draft on its holder, even if that drains (steps_stretch_end.go)
 //	DraftOf        gives the leader the stretch and the member's count of tasks, for the assignment
 //	judgeReport    checks the report of the worker
 //	lossInReport   compares the stretch and the count in the report with the record

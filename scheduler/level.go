@@ -422,6 +422,9 @@ const (
 	// heededShortages is the level from which a loop runs ordinary rounds while its drafts do not fit
 	// into a worker. See steps_stretch_memory.go.
 	heededShortages = 11
+	// plannedEnds is the level from which a loop stores its stretch before a worker leaves on purpose.
+	// See steps_stretch_end.go.
+	plannedEnds = 11
 )
 
 // RaiseLevel raises the feature level.
@@ -477,6 +480,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
 	}
+	s.workers.mayBind = true
 	s.namespaces.adaptLarge(s.Level)
 	if s.Level >= ClientFolders {
 		s.workers.seekFolders(s.Level)

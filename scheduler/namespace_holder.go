@@ -65,6 +65,10 @@ func (d *namespaceStore) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen 
 	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !h.CanQueue(&t.placing, maxAhead) {
 		return chosen
 	}
+	isOfLoop := level >= plannedEnds && t.link() != nil && t.link().inLoop
+	if isOfLoop && h.Owner.(*Worker).endsBefore(prefer.Until) && !chosen.Owner.(*Worker).endsBefore(prefer.Until) {
+		return chosen
+	}
 	if d.spreadingPays(n, t.placing.Pool(), h.Owner.(*Worker), chosen.Owner.(*Worker)) {
 		return chosen
 	}

@@ -119,6 +119,7 @@ type State struct {
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
 	steps       stepStore
+	holders     draftHolders
 	latecomers  latecomers
 	workers     workerList
 	health      workerHealth
@@ -311,6 +312,7 @@ func emptyState(rec Records) *State {
 		descendants: s.live.descendants, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps = &s.steps
+	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks}
 	s.Level = FirstLevel
 	return s
 }

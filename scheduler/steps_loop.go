@@ -53,7 +53,7 @@ func (s *State) advanceLoop(x *stepRecord) {
 			return
 		}
 		s.beginStretch(x)
-		x.beginRound()
+		x.beginRound(s.moment())
 	}
 	s.createCells(x)
 	if x.lacksCells() || x.needsRepair() {
@@ -62,7 +62,7 @@ func (s *State) advanceLoop(x *stepRecord) {
 	if x.inWave[x.wave] == 0 && x.live > 0 {
 		if x.stretch.phase == drafting && x.stretch.wanted == byMessage {
 			x.stretch.explain(byMessage)
-			s.steps.beginStore(x, s.Clock)
+			s.steps.beginStore(x, s.moment())
 			return
 		}
 		x.wave = x.nextWave(s.Level)
@@ -77,6 +77,8 @@ func (s *State) endRound(x *stepRecord) {
 		return
 	}
 	x.stretch.shortage.countRound()
+	p := &x.stretch.pace
+	p.stopClock(s.Clock, &p.round, &p.store) // an ordinary round stores each member too
 	s.steps.storeRounds(x, x.round, s.moment())
 	x.agreed = x.allHaveVoted()
 }
@@ -111,7 +113,8 @@ func (x *stepRecord) nextWave(level uint64) uint64 {
 	return slices.Min(later)
 }
 
-func (x *stepRecord) beginRound() {
+func (x *stepRecord) beginRound(at moment) {
+	x.stretch.startClock(at)
 	x.round++
 	x.created, x.wave, x.resumed = 0, 0, 0
 	x.stretch.failedRound = 0

@@ -363,6 +363,7 @@ func (x *stepRecord) record() []byte {
 // releases can read the record of a step that uses nothing new.
 const (
 	tagStretch     = 10
+	tagPace        = 11
 	tagShortage    = 16
 	tagRestart     = 20
 	tagHadInterval = 25
@@ -372,6 +373,9 @@ const (
 func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.stretch.isUsed() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagStretch), x.stretch.append(nil))
+	}
+	if p := &x.stretch.pace; *p != (loopPace{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagPace), p.append(nil))
 	}
 	if x.stretch.shortage.lasts() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.stretch.shortage.append(nil))
@@ -391,6 +395,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
 	case tagStretch:
 		x.stretch.read(value)
+	case tagPace:
+		x.stretch.pace = readLoopPace(value)
 	case tagShortage:
 		x.stretch.shortage.read(value)
 	case tagRestart:

@@ -26,6 +26,7 @@ import (
 //
 //	steps_stretch_store.go   the store
 //	steps_stretch_loss.go    losses and failures
+//	steps_stretch_end.go     workers that leave on purpose
 //	steps_stretch_gate.go    other work in a member
 //	steps_stretch_check.go   what a loop with stretches cannot do
 //	steps_stretch_memory.go  drafts that do not fit into a worker
@@ -55,14 +56,13 @@ const (
 	byEndingWorker
 	byFullMemory
 	byShortage
+	byDrainingWorker
 )
 
 // Limits of stretches.
 const (
 	maxStoreEvery = 24 * 3600 * second
 	maxHalvings   = 30
-	// storeMargin is the time before the known end of a worker from which it gets no draft.
-	storeMargin = 30 * second
 )
 
 // stretches has the stored facts about the stretches of one loop. It is zero for a loop that never had any.
@@ -85,6 +85,7 @@ type stretches struct {
 
 	shortage shortage
 
+	pace loopPace
 	losses
 }
 
@@ -132,7 +133,11 @@ func (s *State) beginStretch(x *stepRecord) {
 	if h.every == 0 || !h.proven {
 		return
 	}
-	if cause := s.obstacleToStretch(x); cause != noCause {
+	cause := s.obstacleToStretch(x)
+	if cause == noCause && x.mayGetEndingWorker(s.workers.list, s.moment()) {
+		cause = byEndingWorker
+	}
+	if cause != noCause {
 		h.explain(cause)
 		return
 	}
@@ -152,24 +157,26 @@ func (s *State) obstacleToStretch(x *stepRecord) storeCause {
 		return byShortage
 	}
 	for _, name := range x.group {
-		holder := s.workers.holder(s.namespaces.get(name))
+		holder := s.holders.of(name)
 		switch {
-		case s.hasOtherWork(x, name):
+		case s.steps.hasOtherWork(x, name, &s.namespaces, &s.latecomers):
 			return byOtherWork
 		case s.DeploymentOf(name) != nil:
 			return byDeployment
-		case holder != nil && holder.Owner.(*Worker).endsBefore(s.Clock+storeMargin):
+		case holder == nil:
+		case x.endsTooSoon(holder, s.moment()):
 			return byEndingWorker
+		case s.Level >= plannedEnds && holder.Drain:
+			return byDrainingWorker
 		}
 	}
 	return noCause
 }
 
-func (w *Worker) endsBefore(at int64) bool { return w.Offer.Ends != 0 && w.Offer.Ends < at }
-
 // endDraftedRound follows a complete round of a stretch with the next one, or with the store.
 func (s *State) endDraftedRound(x *stepRecord) {
 	h := &x.stretch
+	h.pace.stopClock(s.Clock, &h.pace.round)
 	cause := h.wanted
 	if cause == noCause {
 		cause = s.obstacleToStretch(x)
@@ -178,10 +185,10 @@ func (s *State) endDraftedRound(x *stepRecord) {
 	isLast := x.stopping || x.round == x.rounds || x.allHaveVoted()
 	isDue := s.Clock >= h.began+h.every>>h.halvings
 	if isLast || isDue || cause != noCause {
-		s.steps.beginStore(x, s.Clock)
+		s.steps.beginStore(x, s.moment())
 		return
 	}
-	x.beginRound()
+	x.beginRound(s.moment())
 }
 
 // advanceStretch continues a store. It reports whether the rounds of the loop can go on.
@@ -252,7 +259,8 @@ func (x *stepRecord) suitsDraft(t *TaskRecord) bool {
 // take it, the stretch is lost, and the result is false.
 func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 	holder := s.workers.holder(n)
-	if holder != nil && holder.Suits(&t.placing) && s.mayReceiveInputs(holder.Owner.(*Worker), t) {
+	takesTask := holder != nil && (holder.Suits(&t.placing) || s.holders.isBound(t, s.Level) && holder.SuitsDespiteDrain(&t.placing))
+	if takesTask && s.mayReceiveInputs(holder.Owner.(*Worker), t) {
 		s.assignMore(n)
 		return true
 	}

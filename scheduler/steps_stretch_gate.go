@@ -32,12 +32,11 @@ func (s *State) releaseMembers(x *stepRecord) {
 }
 
 // hasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
-func (s *State) hasOtherWork(x *stepRecord, name string) bool {
-	if other := s.steps.members[name]; other != nil && other != x {
+func (l *stepStore) hasOtherWork(x *stepRecord, name string, lines *namespaceStore, f *latecomers) bool {
+	if other := l.members[name]; other != nil && other != x {
 		return true
 	}
-	f := &s.latecomers
-	return s.namespaces.head(name) != nil || len(f.byLine[name])+len(f.gates[name]) > 0
+	return lines.head(name) != nil || len(f.byLine[name])+len(f.gates[name]) > 0
 }
 
 // stretchBefore returns another loop whose open stretch keeps a task out of its lines, or nil.

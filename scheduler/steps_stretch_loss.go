@@ -171,6 +171,7 @@ func (s *State) dropStretch(x *stepRecord) {
 	s.Order++
 	h.renamedAfter, h.keptSuffix, h.suffix = x.done, x.suffixOf(x.done), s.Order
 	h.proven = false
+	h.pace.since = 0
 	h.enter(closed)
 	s.steps.journalDropped(x, x.done, s.Level)
 	x.round, x.created = x.done, uint64(len(x.group))

@@ -42,16 +42,6 @@ func TestFaultOfTheWorkerIsALoss(t *testing.T) {
 	})
 }
 
-func TestDrainOfAHolderIsALoss(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
-		s.beginInRound(5)
-		s.do(s.worker("other"))
-		s.do(&DrainWorker{Worker: "w", Drain: true})
-		s.runIn(trio...)
-		s.wantRepetition("takes no more tasks")
-	})
-}
-
 func TestStoreEndsTheLossesInARow(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(2)

@@ -107,6 +107,8 @@ var storeCauses = map[storeCause]string{
 	byDeployment:   "one of its namespaces has a deployment",
 	byEndingWorker: "a worker is near the end of its lifetime",
 	byFullMemory:   "the memory of a node is full",
+
+	byDrainingWorker: "its workers are drained or stop",
 }
 
 func (x *stepRecord) describeStretches() StretchInfo {

@@ -29,9 +29,15 @@ func (x *stepRecord) stagedKey(position int) string {
 // isStoreTask reports whether a live task of a loop only reports a draft. The round's cells have ended by then.
 func (x *stepRecord) isStoreTask(t *TaskRecord) bool { return x.stretch.phase == storing && t.isCell() }
 
-func (l *stepStore) beginStore(x *stepRecord, now int64) {
+func (l *stepStore) beginStore(x *stepRecord, at moment) {
 	x.stretch.enter(storing)
-	l.changed(x, now)
+	x.stretch.startClock(at)
+	l.changed(x, at.now)
+}
+
+// storeID returns the ID of the task that reports the draft of a member.
+func (x *stepRecord) storeID(position int) string {
+	return x.id + "/s" + strconv.FormatUint(x.stretch.number, 36) + "-" + strconv.Itoa(position)
 }
 
 // advanceStore creates a portion of the store's tasks, and decides the store when all have succeeded.
@@ -39,7 +45,7 @@ func (s *State) advanceStore(x *stepRecord) {
 	h := &x.stretch
 	for h.cursor < uint64(len(x.group)) && s.mayDo(stepping) {
 		task, r := s.cellOf(x, int(h.cursor))
-		task.ID = x.id + "/s" + strconv.FormatUint(h.number, 36) + "-" + strconv.FormatUint(h.cursor, 10)
+		task.ID = x.storeID(int(h.cursor))
 		if r.Code == OK && s.Task(task.ID) != nil {
 			r = refuse(Conflict, "another task has the ID %s", task.ID)
 		}
@@ -107,6 +113,7 @@ func (s *State) advanceCommit(x *stepRecord) {
 	}
 	s.releaseMembers(x)
 	h.enter(closed)
+	h.pace.stopClock(s.Clock, &h.pace.store)
 	h.halvings -= min(h.halvings, 1)
 	h.inRow = 0
 	s.steps.storeRounds(x, x.round-1, s.moment()) // advanceLoop adds the present round if it is complete

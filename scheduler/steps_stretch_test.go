@@ -167,17 +167,6 @@ func TestFullMemoryEndsAStretch(t *testing.T) {
 	})
 }
 
-func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
-		s.do(&WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: Offer{Ends: s.now + storeMargin}})
-		s.beginInRound(5)
-		s.wantRounds(Running, 1)
-		s.wait(1)
-		s.runToRound(6)
-		s.wantRounds(Running, 5)
-	})
-}
-
 func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.incarnation++

@@ -60,7 +60,10 @@ func (l *jobTable) limitsOf(t *TaskRecord, level uint64) placement.Demand {
 }
 
 // addCandidate lets a task start as soon as a worker and the limits allow it.
-func (s *State) addCandidate(t *TaskRecord) { s.placement.Enqueue(&t.placing, t.Priority, t.place()) }
+func (s *State) addCandidate(t *TaskRecord) {
+	s.placement.Enqueue(&t.placing, t.Priority, t.place())
+	s.holders.followCandidate(t, s.Level)
+}
 
 // assignReady carries out tasks that need no worker. Then it assigns the others.
 func (s *State) assignReady() {
@@ -76,6 +79,7 @@ func (s *State) assignReady() {
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity for
 // the rest. It reports whether it has barred a task or lost a stretch, which can leave work that needs no worker.
 func (s *State) assignCandidates() (barred bool) {
+	barred = s.assignBound()
 	for s.assignsTasks() {
 		next := s.placement.Next(s.Level >= FairKeys)
 		if next == nil {
@@ -84,7 +88,7 @@ func (s *State) assignCandidates() (barred bool) {
 		t := next.Owner.(*TaskRecord)
 		n := s.namespaces.get(t.Home())
 		prefer := placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level), Unwanted: t.setbacks().workers()}
-		prefer.Until = t.neededUntil(s.Clock)
+		prefer.Until = max(t.neededUntil(s.Clock), s.steps.roundUntil(t, s.Clock))
 		switch w := s.namespaces.preferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
 		case s.mustHold(t):

@@ -19,6 +19,7 @@ type workerList struct {
 	running   int           // tasks of all workers
 	lost      []LostAttempt // see TakeLost
 	unseenEnd int64         // log time at which the next worker looks again for a folder; 0: never
+	mayBind   bool          // a worker may have stopped taking new tasks, see draftHolders
 }
 
 func (l *workerList) index(id string) (int, bool) {
@@ -90,7 +91,7 @@ func (l *workerList) drain(c *DrainWorker) Result {
 	if w == nil {
 		return refuse(NotFound, "there is no worker %s", c.Worker)
 	}
-	w.Drain = c.Drain
+	w.Drain, l.mayBind = c.Drain, true
 	l.changed(w)
 	return Result{Code: OK}
 }

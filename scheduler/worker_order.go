@@ -118,6 +118,7 @@ func (l *workerList) applyOrder(w *Worker) {
 	}
 	l.setOrder(w.ID, o)
 	w.Drain = o.drained
+	l.mayBind = l.mayBind || w.Drain // a lost worker can return with its drafts
 }
 
 // beginSilence makes a drain during an earlier silence of the worker an ordinary one.

@@ -175,6 +175,7 @@ func (s *State) workerHeard(c *WorkerHeard) Result {
 		return refuse(Invalid, "the patience of a worker is at most %d hours", MaxPatience/second/3600)
 	}
 	w.Patience, w.awaited = c.Patience, nil
+	s.workers.mayBind = s.workers.mayBind || w.Drain
 	s.workers.changed(w)
 	for _, a := range c.Resent {
 		// Started stays, because priorities, limits, pauses and unique keys were checked at that time.

@@ -127,6 +127,7 @@ func (s *State) resumeHeld(c *WorkerUp) bool {
 		}
 	}
 	w.Drain = drain
+	s.workers.mayBind = s.workers.mayBind || drain
 	s.workers.changed(w)
 	return true
 }

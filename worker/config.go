@@ -52,7 +52,7 @@ type Limits struct {
 	OutputBytes  int           // bytes of standard output that are kept with a task, and the same of standard error
 	Grace        time.Duration // time between the request to stop an attempt and the death of its child
 	ReturnAfter  time.Duration // time that an attempt waits for a slot before the worker returns it
-	DrainTimeout time.Duration // time that running attempts have after the end of Run's context
+	DrainTimeout time.Duration // time that running attempts and the stores of loops have after the end of Run's context
 	CacheBytes   int64         // memory for namespaces, in bytes; if it is full, unused ones are removed; the default grows with Setup.Memory
 	RecycleBytes int64         // a child that holds more beside its namespace is replaced, in bytes
 	StartTimeout time.Duration // time that a child has to start
@@ -209,6 +209,7 @@ type Stats struct {
 	Unsettled      int   // reported attempts without an answer of the leader
 	Namespaces     int   // namespaces in memory
 	NamespaceBytes int64 // their estimated memory, in bytes
+	HasDrafts      bool  // a loop has rounds here that are not stored
 	Children       int   // child processes
 	IdleChildren   int   // child processes without an attempt
 	// Isolation is the level of the children's confinement: "full", or the measures that

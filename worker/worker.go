@@ -78,8 +78,8 @@ func New(cfg Setup) (*Worker, error) {
 }
 
 // Run receives and runs attempts until ctx ends. Then it returns the attempts that have not
-// started, waits up to Limits.DrainTimeout for the running ones, returns the rest, kills the children
-// and returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
+// started, waits up to Limits.DrainTimeout for the running ones and the stores of loops, returns the rest,
+// kills the children and returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
 func (w *Worker) Run(ctx context.Context) error {
 	defer w.closeAllowed()
 	return w.agent.Run(ctx)
@@ -91,7 +91,7 @@ func (w *Worker) Stats() Stats {
 	defer w.agent.Unlock()
 	s, g := w.cells.stats, w.agent.Stats()
 	s.Connected, s.Running, s.Waiting, s.Unsettled, s.Returned = g.Connected, g.Running, g.Waiting, g.Unsettled, g.Returned
-	s.Namespaces, s.NamespaceBytes = g.Namespaces, g.NamespaceBytes
+	s.Namespaces, s.NamespaceBytes, s.HasDrafts = g.Namespaces, g.NamespaceBytes, g.HasDrafts
 	s.Isolation = w.cells.isolation
 	s.Children = len(w.cells.children)
 	for _, c := range w.cells.children {

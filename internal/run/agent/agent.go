@@ -186,6 +186,7 @@ func (g *Agent) Run(ctx context.Context) error {
 	select {
 	case err := <-disconnected:
 		g.beginDrain()
+		g.dropDrafts()
 		g.endPatience()
 		g.interrupt(LeaderLost)
 		g.discardRunning()
@@ -244,11 +245,13 @@ type Stats struct {
 	Returned       uint64 // attempts that were returned since New
 	Namespaces     int    // namespaces in memory
 	NamespaceBytes int64  // their estimated memory, in bytes
+	HasDrafts      bool   // a loop has rounds here that are not stored
 }
 
 // Stats returns the current figures. The caller must hold the lock.
 func (g *Agent) Stats() Stats {
 	t := g.tracker
 	return Stats{Connected: g.connected, Running: g.running, Withheld: g.withheld, Waiting: t.Count(attempts.Waiting),
-		Unsettled: t.Count(attempts.Reported), Returned: t.Returned, Namespaces: t.CountNamespaces(), NamespaceBytes: t.MemoryBytes}
+		Unsettled: t.Count(attempts.Reported), Returned: t.Returned, Namespaces: t.CountNamespaces(), NamespaceBytes: t.MemoryBytes,
+		HasDrafts: t.HasDrafts()}
 }

@@ -16,11 +16,13 @@ const leaderTimeout = 2 * time.Second
 const HandOverTime = leaderTimeout + settleTimeout + finalSendTimeout
 
 // drain returns the waiting attempts, and lets the running ones and their uploads finish within the timeout.
-// Then it returns the rest, and waits until the leader has the reports.
+// Loops have the same time to store the drafts. Then it returns the rest, and waits until the leader has the reports.
 func (g *Agent) drain(timeout time.Duration) {
 	over := time.Now().Add(timeout)
 	g.beginDrain()
-	if !g.waitWithinLifetime(over, g.idle) {
+	isDone := g.waitWithinLifetime(over, func() bool { return g.idle() && !g.tracker.HasDrafts() })
+	g.dropDrafts()
+	if !isDone {
 		g.interrupt(DrainOver)
 	}
 	g.waitWithinLifetime(over, func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
@@ -68,6 +70,16 @@ func (g *Agent) beginDrain() {
 	g.sendDraining()
 	close(g.stopping)
 	g.ReturnWaiting()
+}
+
+// dropDrafts makes a draining agent return the attempts that continue its drafts too.
+func (g *Agent) dropDrafts() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tracker.DropsDrafts = true
+	if g.tracker.HasDrafts() {
+		g.cfg.Log.Warn("this worker ends before a loop has stored its rounds; a longer --drain-timeout, or a drain before the stop, keeps them")
+	}
 }
 
 // sendDraining tells the leader to assign no more attempts. The caller must hold the lock.

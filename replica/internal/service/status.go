@@ -89,7 +89,7 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")
 		for _, w := range s.Workers() {
-			info := dispatch.WorkerView(w, attached[w.ID])
+			info := dispatch.WorkerView(s, w, attached[w.ID])
 			info.SetAside = setAside(s, w)
 			v.Workers = append(v.Workers, info)
 		}

@@ -14,6 +14,6 @@ func (n *Service) showWorker(id string) apiconv.View {
 		if w == nil {
 			return apiconv.Failure(api.Code_NOT_FOUND, "there is no worker %s", id)
 		}
-		return &api.Reply{Result: &api.Reply_Worker{Worker: dispatch.WorkerView(w, n.dispatch.Attached()[id])}}
+		return &api.Reply{Result: &api.Reply_Worker{Worker: dispatch.WorkerView(s, w, n.dispatch.Attached()[id])}}
 	}
 }

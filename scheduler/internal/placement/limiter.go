@@ -105,6 +105,17 @@ func (l *limiter) check(now int64) (blocked bool, until int64) {
 	return true, l.next - early
 }
 
+// IsWithinLimits reports whether the limits of its queue, key and job let a candidate start. It is for
+// a task whose worker the caller chooses itself, before the first Next of a command.
+func (p *Placement) IsWithinLimits(t *Task) bool {
+	allows := func(l *limiter) bool {
+		blocked, _ := l.check(p.now)
+		return !blocked
+	}
+	sub, k := t.bucket.subqueue, t.bucket.key
+	return allows(&sub.queue.limiter) && (k == nil || allows(&k.limiter)) && (sub.job == nil || allows(&sub.job.limiter))
+}
+
 // startAttempt counts an attempt that was booked.
 func (p *Placement) startAttempt(l *limiter) {
 	l.running++

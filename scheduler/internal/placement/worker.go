@@ -107,6 +107,16 @@ func (w *Worker) Suits(t *Task) bool {
 	return t.group().has(w) && w.serves(t.requirement(), w.in.now) && w.accepts()
 }
 
+// SuitsDespiteDrain is like Suits, whatever Capacity.Drain is.
+func (w *Worker) SuitsDespiteDrain(t *Task) bool {
+	r := t.requirement()
+	isLargeEnough := w.capacity.Slots > 0 && w.offer.Covers(r.Amounts)
+	return t.group().has(w) && isLargeEnough && w.outlives(r, w.in.now) && !w.Exclusive
+}
+
+// Meets reports whether the worker can run tasks with these needs.
+func (w *Worker) Meets(needs []string) bool { return w.fits(needs) }
+
 // ---- changes ----
 
 // AddWorkers adds workers with different IDs. For one that it already has, it applies a change of Has.

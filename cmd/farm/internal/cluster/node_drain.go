@@ -20,8 +20,8 @@ import (
 const drainPoll = 100 * time.Millisecond
 
 func (a *actions) nodeDrainCommand() *cli.Command {
-	return a.drainCommand("node", "NAME is a node, or a worker of your own in \"farm status\". Running attempts finish, and namespaces move to other "+
-		"workers. The node remains a member. The drain ends with --undo, or when the node starts again.")
+	return a.drainCommand("node", "NAME is a node, or a worker of your own in \"farm status\". Running attempts finish, loops store their rounds, "+
+		"and namespaces move to other workers. The node remains a member. The drain ends with --undo, or when the node starts again.")
 }
 
 // drainCommand returns the verb drain of "farm node" or "farm worker".

@@ -57,7 +57,7 @@ type workerOptions struct {
 
 func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	var o workerOptions
-	drainTimeout := cmdline.DurationFlag("drain-timeout", "after SIGTERM, give running attempts this `TIME`", &o.drainTimeout)
+	drainTimeout := cmdline.DurationFlag("drain-timeout", "after SIGTERM, give running attempts and the stores of loops this `TIME`", &o.drainTimeout)
 	drainTimeout.Value = worker.DefaultDrainTimeout
 	cmd := &cli.Command{
 		Name:        "worker",

@@ -125,6 +125,9 @@ func TestDraftWaitsForItsSlot(t *testing.T) {
 	s.ReturnWaiting(time.Time{}.Add(time.Hour))
 	s.out.expect(t)
 	s.Draining = true
+	s.ReturnWaiting(time.Time{})
+	s.out.expect(t)
+	s.DropsDrafts = true
 	s.ReturnWaiting(time.Time{}.Add(time.Hour))
 	s.out.expect(t, "return t1.1")
 }

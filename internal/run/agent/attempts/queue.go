@@ -131,7 +131,7 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
 // zero time means all. All attempts of a namespace are returned together, because they
 // cannot run elsewhere while earlier ones are here. A large namespace also waits for the time
-// that its move would take. A draft cannot move, so it waits for any time unless the worker drains.
+// that its move would take. A draft cannot move, so it waits for any time, also during a drain.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.returnLate(&t.queue, before)
@@ -139,7 +139,7 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 		return
 	}
 	for _, ns := range t.namespaces { // attempts that wait for a running attempt of their namespace
-		if len(ns.queue) > 0 && late(ns.queue[0].Arrived) {
+		if len(ns.queue) > 0 && late(ns.queue[0].Arrived) && !t.staysInDrain(ns.queue[0]) {
 			t.returnQueue(ns)
 		}
 	}
@@ -171,7 +171,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true
 		}
-		mustLeave := t.Draining || before.IsZero()
+		mustLeave := t.DropsDrafts || before.IsZero() && !t.Draining
 		if ns.canStart() && ns.queue[0].draft > 0 && !mustLeave {
 			return true
 		}

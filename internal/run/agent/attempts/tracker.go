@@ -28,7 +28,8 @@ type Outbox interface {
 
 // Tracker records the attempts of a worker. Create it with New.
 type Tracker struct {
-	Draining    bool   // return all further attempts
+	Draining    bool   // return all further attempts, except for those that continue a draft
+	DropsDrafts bool   // with Draining: return those too
 	NoChunks    bool   // return attempts in namespaces with large values, because the worker cannot read them
 	Returned    uint64 // number of returned attempts
 	MemoryBytes int64  // estimated memory of all namespaces, in bytes
@@ -185,7 +186,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 		a.receiveShared(in.Shared)
 	}
 	switch {
-	case t.Draining || t.nameBytes > MaxNameBytes:
+	case t.Draining && !t.staysInDrain(a), t.nameBytes > MaxNameBytes:
 		t.Return(a)
 	case in.Shared.GetFollows() != nil:
 		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])

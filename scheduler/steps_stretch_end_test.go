@@ -1,0 +1,424 @@
+package scheduler
+
+import (
+	"slices"
+	"testing"
+
+	"farm/internal/resources"
+)
+
+// onPlannedEnds is onEachLevel for the levels at which a planned end costs no round.
+func onPlannedEnds(t *testing.T, test func(*testing.T, *stretchScene)) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		if s.state.Level >= plannedEnds {
+			test(t, s)
+		}
+	})
+}
+
+func (s *stretchScene) drain(worker string) {
+	s.t.Helper()
+	s.do(&DrainWorker{Worker: worker, Drain: true})
+}
+
+// leave lets a worker end without a further word.
+func (s *stretchScene) leave(worker string) {
+	s.t.Helper()
+	s.do(&WorkerLost{Worker: worker, Incarnation: s.state.Worker(worker).Incarnation, Cause: "its connection broke"})
+}
+
+// endIn gives a worker a lifetime.
+func (s *stretchScene) endIn(worker string, lifetime int64) {
+	s.t.Helper()
+	w := s.state.Worker(worker)
+	s.do(&WorkerOffers{Worker: worker, Incarnation: w.Incarnation, Offer: Offer{w.Offer.Amounts, s.now + lifetime}})
+}
+
+// replaceWorker gives w other properties.
+func (s *stretchScene) replaceWorker(change func(*WorkerUp)) {
+	s.t.Helper()
+	s.incarnation++
+	c := s.worker("w")
+	change(c)
+	s.do(c)
+}
+
+func asMachine(c *WorkerUp) { c.Node = "" }
+
+func asMachineOfLevel10(c *WorkerUp) {
+	c.Node = ""
+	c.Has = slices.DeleteFunc(c.Has, func(x string) bool { return x == "level:11" })
+}
+
+func (s *stretchScene) unstoredOn(worker string) int {
+	return UnstoredDrafts(s.state, s.state.Worker(worker))
+}
+
+func (s *stretchScene) wantHolders(want ...string) {
+	s.t.Helper()
+	var got []string
+	for _, name := range trio {
+		got = append(got, s.state.Namespace(name).Worker)
+	}
+	if !slices.Equal(got, want) {
+		s.t.Errorf("the members are on %q, want %q", got, want)
+	}
+}
+
+// spreadOverThree puts each member on its own worker, and runs the loop until the cells of round 5 are assigned.
+func (s *stretchScene) spreadOverThree() {
+	s.t.Helper()
+	s.replaceWorker(func(c *WorkerUp) { c.Slots = 1 })
+	for _, id := range []string{"x", "y"} {
+		c := s.worker(id)
+		c.Slots = 1
+		s.do(c)
+	}
+	s.beginInRound(5)
+	s.wantHolders("w", "x", "y")
+}
+
+// runRoundIn lets the present round take some time.
+func (s *stretchScene) runRoundIn(took int64) {
+	s.t.Helper()
+	round := s.loop().RunningRound
+	s.wait(took)
+	s.runUntil(func(x *StepInfo) bool { return x.RunningRound > round || x.Storing })
+}
+
+func TestDrainOfAHolder(t *testing.T) {
+	forEachCase(t, map[string]Command{
+		"by itself":      &DrainWorker{Worker: "w", Drain: true},
+		"by an operator": &OrderWorker{Worker: "w", Order: OrderDrain},
+	}, func(t *testing.T, s *stretchScene, drain Command) {
+		s.beginInRound(5)
+		s.do(s.worker("other"))
+		s.do(drain)
+		s.runIn(trio...)
+		if s.state.Level < plannedEnds {
+			s.wantRepetition("takes no more tasks")
+			return
+		}
+		s.runToRound(6)
+		s.wantRounds(Running, 5)
+		s.wantHolders("other", "other", "other")
+		s.leave("w")
+		s.runToRound(9)
+		s.wantRounds(Running, 6) // one ordinary round, and then a new stretch
+		s.wantSuccess()
+		s.wantLosses(0, "")
+	})
+}
+
+func TestLastWorkerStoresBeforeItLeaves(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.drain("w")
+		s.runIn(trio...)
+		s.do(&Submit{ID: "new", Kind: Run})
+		s.runToEnd()
+		s.wantRounds(Running, 5)
+		if list := s.state.Assigned("w"); len(list) > 0 || s.unstoredOn("w") > 0 {
+			t.Errorf("the worker has %d drafts and the tasks %v", s.unstoredOn("w"), list)
+		}
+		s.do(&Cancel{ID: "new"})
+		s.leave("w")
+		s.restartWorker()
+		s.wantSuccess()
+		s.wantLosses(0, "")
+	})
+}
+
+func TestHoldersLeaveTogether(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.spreadOverThree()
+		workers := []string{"w", "x", "y"}
+		for _, id := range workers {
+			s.drain(id)
+		}
+		s.runToStore()
+		for i, id := range workers { // each leaves as soon as it has reported its own draft
+			before := s.unstoredOn(id)
+			s.runIn(trio[i])
+			if after := s.unstoredOn(id); before != 1 || after != 0 {
+				t.Errorf("%s has %d drafts before its store, and %d after it", id, before, after)
+			}
+			s.leave(id)
+		}
+		s.wantRounds(Running, 5)
+		s.wantLosses(0, "")
+	})
+}
+
+func TestHoldersLeaveOneAfterAnother(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+		s.spreadOverThree()
+		s.do(stretchedLoop(30, false))
+		for _, id := range []string{"w", "x", "y"} {
+			round := s.loop().RunningRound
+			s.drain(id)
+			s.runToRound(round + 1)
+			s.wantRounds(Running, round)
+			s.leave(id)
+			s.incarnation++
+			s.do(s.worker(id))
+			s.runToRound(round + 4)
+		}
+		s.wantSuccess()
+		s.wantLosses(0, "")
+	})
+}
+
+// The tasks of the other members wait for the single slot here.
+func TestDrainFindsTheWaitingTasksOfDrafts(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.replaceWorker(func(c *WorkerUp) { c.Offer.CPUs = 1 })
+		loop := stretchedLoop(9, false)
+		loop.Task.Options = &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 1}}}
+		s.do(loop)
+		s.runToRound(5)
+		before := len(s.heads())
+		s.drain("w")
+		if after := len(s.heads()); before != 1 || after != len(trio) {
+			t.Errorf("the worker has %d tasks before the drain, and %d after it", before, after)
+		}
+	})
+}
+
+func TestDrainKeepsTheLimitsOfAQueue(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.drain("w")
+		s.do(&SetQueue{Name: DefaultQueue, Paused: new(true), Concurrency: new(uint32(1))})
+		s.runIn(trio...)
+		paused := len(s.heads())
+		s.reload()
+		s.do(&SetQueue{Name: DefaultQueue, Paused: new(false)})
+		if resumed := len(s.heads()); paused != 0 || resumed != 1 {
+			t.Errorf("%d tasks run in the paused queue, and then %d with a limit of 1", paused, resumed)
+		}
+		s.runToEnd()
+		s.wantRounds(Running, 5)
+	})
+}
+
+func TestShortDrainNamesItsRemedy(t *testing.T) {
+	returnCell := func(s *stretchScene) {
+		cell := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+	}
+	leave := func(s *stretchScene) { s.leave("w") }
+	for name, x := range map[string]struct {
+		worker func(*WorkerUp)
+		end    func(*stretchScene)
+		remedy string
+	}{
+		"a returned task":     {asMachine, returnCell, "give it a longer --drain-timeout"},
+		"an exit":             {asMachine, leave, "give it a longer --drain-timeout"},
+		"a node":              {func(*WorkerUp) {}, leave, `a node waits only briefly, so first use "farm node drain"`},
+		"a worker of release": {asMachineOfLevel10, returnCell, `its release does not wait, so first use "farm worker drain"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+				s.replaceWorker(x.worker)
+				s.beginInRound(5)
+				s.drain("w")
+				x.end(s)
+				s.restartWorker()
+				s.wantRepetition("worker w has stopped before round 5 was stored: " + x.remedy)
+			})
+		})
+	}
+}
+
+func TestDrainedWorkerThatDiesIsAnOrdinaryLoss(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(s.worker("other"))
+		s.do(&OrderWorker{Worker: "w", Order: OrderDrain})
+		s.leave("w")
+		s.wantRepetition("was lost or takes no more tasks")
+	})
+}
+
+func TestFirstTaskOfAStretchLeavesADrainingWorker(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(2)
+		s.do(s.worker("other"))
+		s.drain("w")
+		cell := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+		s.wantHolders("w", "other", "w")
+		s.wantSuccess()
+		s.wantLosses(0, "")
+	})
+}
+
+func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
+	type row struct {
+		worker func(*WorkerUp)
+		margin int64
+	}
+	forEachCase(t, map[string]row{
+		"this release":       {asMachine, endMargin},
+		"an earlier release": {asMachineOfLevel10, earlyEndMargin},
+	}, func(_ *testing.T, s *stretchScene, x row) {
+		if s.state.Level < plannedEnds {
+			x.margin = earlyEndMargin
+		}
+		s.replaceWorker(x.worker)
+		s.endIn("w", x.margin)
+		s.beginInRound(5)
+		s.wantRounds(Running, 1)
+		s.wait(1)
+		s.runToRound(6)
+		s.wantRounds(Running, 5)
+	})
+}
+
+// Each row has a stretch of rounds 3 to 5, after a store that has taken some time.
+func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
+	for name, x := range map[string]struct{ round, store, stated, needed int64 }{
+		"long rounds":       {round: 10 * minute, store: minute, needed: 22 * minute},
+		"a long store":      {round: second / 1000, store: 5 * minute, needed: 10*minute + second/500},
+		"a stated duration": {stated: minute, needed: minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+				loop := stretchedLoop(9, false)
+				loop.StoreEvery = maxStoreEvery
+				if x.stated > 0 {
+					loop.Task.Options = &TaskOptions{Requires: &Requirements{Duration: x.stated}}
+				}
+				s.do(loop)
+				s.runToRound(2)
+				s.state.steps.open["l"].stretch.wanted = byFiles
+				s.runToStore()
+				s.wait(x.store)
+				s.runToRound(3)
+				s.runRoundIn(x.round)
+
+				s.endIn("w", x.round+x.needed+endMargin)
+				s.runRoundIn(x.round)
+				s.wantRounds(Running, 2)
+				s.endIn("w", x.round+x.needed+endMargin-1)
+				s.runRoundIn(x.round)
+				s.runToRound(6)
+				s.wantRounds(Running, 5)
+			})
+		})
+	}
+}
+
+// Before its first store, a loop knows only the time of an ordinary round.
+func TestNoStretchBeginsThatAWorkerCannotFinish(t *testing.T) {
+	forEachCase(t, map[string]string{"the holder": "w", "another worker": "other"}, func(_ *testing.T, s *stretchScene, ending string) {
+		s.beginInRound(1)
+		s.do(s.worker("other"))
+		s.endIn(ending, 45*minute)
+		s.runRoundIn(10 * minute)
+		s.runIn("c0")
+		if s.state.Level < plannedEnds {
+			s.wantLog("c0", logAfter(1))
+			return
+		}
+		s.wantLog("c0", logAfter(1)+" 2")
+	})
+}
+
+func TestRoundThatDoesNotFitRunsElsewhere(t *testing.T) {
+	for name, bytes := range map[string]int{"small": 1, "large": 900 << 10} {
+		t.Run(name, func(t *testing.T) {
+			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+				s.beginInRound(1)
+				s.do(s.worker("other"))
+				s.endIn("w", 19*minute)
+				s.wait(10 * minute)
+				for _, name := range trio {
+					c := s.reportIn(name)
+					c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Value: make([]byte, bytes)})
+					s.do(c)
+				}
+				s.runToRound(2)
+				s.wantHolders("other", "other", "other")
+			})
+		})
+	}
+}
+
+func TestEstimateForgetsAnOutlierSlowly(t *testing.T) {
+	if up, down := recentPeak(8, 80), recentPeak(80, 8); up != 80 || down != 70 {
+		t.Errorf("the estimate rises to %d and falls to %d, want 80 and 70", up, down)
+	}
+}
+
+func TestRisingLevelLetsADrainingWorkerStore(t *testing.T) {
+	s := newStretchScene(t)
+	s.beginInRound(5)
+	s.drain("w")
+	s.runToEnd()
+	s.do(&RaiseLevel{plannedEnds})
+	s.runToEnd()
+	s.wantRounds(Running, 5)
+}
+
+func TestEndOfAWorkerThatGetsNoMemberDelaysNoStretch(t *testing.T) {
+	for name, drains := range map[string]bool{"it drains": true, "it lacks a need": false} {
+		t.Run(name, func(t *testing.T) {
+			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+				other := s.worker("other")
+				other.Offer.Ends = s.now + 1
+				loop := stretchedLoop(9, false)
+				if !drains {
+					other.Has = slices.DeleteFunc(other.Has, func(x string) bool { return x == "label:disk=ssd" })
+					loop.Task.Options = &TaskOptions{Needs: []string{"label:disk=ssd"}}
+				}
+				s.do(other)
+				s.do(&DrainWorker{Worker: "other", Drain: drains})
+				s.do(loop)
+				s.runToRound(5)
+				s.wantRounds(Running, 1)
+			})
+		})
+	}
+}
+
+func TestDrainingWorkerGetsNoTaskWhileTheDisksAreFull(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.drain("w")
+		s.do(&SetFull{Reason: "the disks are full"})
+		s.runIn(trio...)
+		if list := s.heads(); len(list) > 0 {
+			t.Errorf("task %s runs", list[0].ID)
+		}
+		s.do(&SetFull{})
+		s.runToEnd()
+		s.wantRounds(Running, 5)
+	})
+}
+
+// Its time is not over, so the next report should name the real cause.
+func TestReturnForALackingNamespaceBlamesNoTimeout(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.drain("w")
+		cell := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, LacksNamespace: true, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+		s.wantLosses(0, "")
+		s.wantState(cell.ID, Running)
+	})
+}
+
+func TestDraftCountsBeforeItsStoreHasATask(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.drain("w")
+		s.runIn("c0", "c1", "c2", "c0", "c1")
+		s.state.useUpPortions()
+		s.runIn("c2")
+		if x := s.loop(); !x.Storing || x.Cells > 0 || s.unstoredOn("w") != len(trio) {
+			t.Errorf("the worker has %d drafts, and the loop is %+v", s.unstoredOn("w"), x)
+		}
+	})
+}
