@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/awaited"
 	"farm/internal/work/feature"
 )
 
@@ -301,8 +302,9 @@ func (o *StepOptions) stopsLoop(ctx context.Context) bool {
 // interruptLoop stops a loop after the end of ctx, and waits briefly for its round. It returns the
 // last known state, or nil.
 //
-// A loop with StoreEvery gets more time, because a local farm ends with its client, and would lose
-// all rounds since the last store. Each answer that shows a store renews that time.
+// A loop with StoreEvery gets more time, because the farm may end with its client, and would lose
+// all rounds since the last store. Each answer that shows a store renews that time. A client that
+// knows this of its farm waits without a limit.
 func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), maxStoreWait)
 	defer done()
@@ -311,6 +313,10 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 	x, err := c.changeStep(late, id, api.ChangeStep_STOP)
 	if err != nil {
 		return nil
+	}
+	if x.GetStoreEvery() > 0 && awaited.AwaitsStore(ctx) {
+		x, _ = c.awaitLoop(context.WithoutCancel(ctx), x, watch)
+		return x
 	}
 	if x.GetStoreEvery() > 0 {
 		patience.Reset(storePatience)

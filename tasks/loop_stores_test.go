@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/work/awaited"
 	"farm/tasks/internal/fake"
 )
 
@@ -87,6 +88,25 @@ func TestCancelledLoopWaitsForItsStore(t *testing.T) {
 			cancel()
 			if report == nil || report.Loop.State != row.want || !errors.Is(err, context.Canceled) {
 				t.Errorf("%s: got %+v and %v, want a loop that is %s", name, report, err, row.want)
+			}
+		})
+	}
+}
+
+func TestOwnerOfTheFarmWaitsForTheStoreWithoutALimit(t *testing.T) {
+	for end, want := range map[error]State{context.Canceled: Cancelled, context.DeadlineExceeded: Running} {
+		faketime.Test(t, func(t *testing.T) {
+			node := &storingNode{level: 10, round: 2 * maxStoreWait, store: 2 * maxStoreWait}
+			c := dialFake(t, Options{}, fake.Start(t, node.answer))
+			ctx, cancel := context.WithTimeout(awaited.UntilStored(t.Context()), time.Second)
+			defer cancel()
+			o := StepOptions{Rounds: 99, StoreEvery: time.Minute, Cancel: true}
+			if end == context.Canceled {
+				o.Watch = func(*Loop) { cancel() }
+			}
+			report, err := c.View("a").Step(ctx, Task{ID: "heat", Source: "1"}, o)
+			if report == nil || report.Loop.State != want || err == nil {
+				t.Errorf("%v: got %+v and %v, want a loop that is %s", end, report, err, want)
 			}
 		})
 	}

@@ -150,3 +150,43 @@ func (f loopFarm) refusesStoreEvery() {
 	f.want(2, "", "is not a positive time", "exec", "--rounds", "2", "--store-every", "100", "r", "1")
 	f.want(2, "", "at most 24h", "exec", "--rounds", "2", "--store-every", "2d", "r", "1")
 }
+
+// The round never ends here, so only the second Ctrl-C can end the command.
+func TestCtrlCWaitsForTheStoreOfALocalFarm(t *testing.T) {
+	t.Parallel()
+	f := loopFarm{t, t.TempDir()}
+	f.want(0, "", "", "exec", "c", `import ("farm"; "time"); func turn() { if farm.Round() == 5 { time.Sleep(time.Hour) } }`)
+	log := filepath.Join(t.TempDir(), "errors")
+	stderr, err := os.Create(log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stderr.Close()
+	hasSaid := func(text string) bool {
+		said, _ := os.ReadFile(log) // an error reads as silence
+		return strings.Contains(string(said), text)
+	}
+	cmd := farmProcess(t.Context(), f.dir, "exec", "--id", "night", "--rounds", "9", "--store-every", "1h", "c", "turn()")
+	cmd.Stderr = stderr
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the farm of the command", func() bool {
+		_, err := os.Stat(filepath.Join(f.dir, localDir, "cluster.json"))
+		return err == nil
+	})
+	await(t, "round 5", func() bool {
+		return runProcess(t, f.dir, "", "task", "show", "-o", "{{.running_round}}", "night").out == "5\n"
+	})
+	cmd.Process.Signal(os.Interrupt)
+	await(t, "the message", func() bool { return hasSaid("waiting until loop night has stored round 5") })
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	await(t, "the end of the command", func() bool {
+		cmd.Process.Signal(os.Interrupt) // one that comes too soon counts as a copy of the first
+		return len(ended) > 0
+	})
+	if !hasSaid("drops the rounds after round 1") || hasSaid("will stop after storing") {
+		t.Errorf("the messages in %s promise too much, or do not name the stored round", log)
+	}
+}

@@ -66,6 +66,9 @@ const maxToldReasons = 10
 
 // LoopNews finds the new events of a loop for a user who waits for it. The zero value is ready.
 type LoopNews struct {
+	// OwnStop, unless it is nil, returns the line for a loop that is about to stop, or "" for the usual line.
+	OwnStop func(*tasks.Loop) string
+
 	hasBegun bool
 	losses   int
 	reasons  map[string]bool // the values of StoresBecause that the user has seen, without their digits
@@ -89,11 +92,25 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 		n.reasons[reason] = true
 		lines = append(lines, fmt.Sprintf("loop %s stores more often than every %v, because %s", l.ID, l.StoreEvery, l.StoresBecause))
 	}
-	if l.Stopping && hasUnstoredRounds(l) && !n.toldStop {
+	if line := n.stopLine(l); line != "" && !n.toldStop {
 		n.toldStop = true
-		lines = append(lines, fmt.Sprintf("loop %s stores round %d before it stops", l.ID, l.RunningRound))
+		lines = append(lines, line)
 	}
 	return append(lines, n.Untold(l.RoundWarnings)...)
+}
+
+// stopLine returns the line for a loop that stores before it stops, or "".
+func (n *LoopNews) stopLine(l *tasks.Loop) (line string) {
+	if !l.Stopping || l.StoreEvery == 0 || l.State != tasks.Running {
+		return ""
+	}
+	if n.OwnStop != nil {
+		line = n.OwnStop(l)
+	}
+	if line == "" && hasUnstoredRounds(l) {
+		line = fmt.Sprintf("loop %s stores round %d before it stops", l.ID, l.RunningRound)
+	}
+	return line
 }
 
 // MustDropStoreEvery reports whether a loop has failed in a way that would recur with --store-every.

@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
+	"farm/internal/work/awaited"
 	"farm/tasks"
 )
 
@@ -81,6 +82,10 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 		}
 	}
 	var news view.LoopNews
+	if s.conn.StartedFarm() {
+		ctx = awaited.UntilStored(ctx)
+		news.OwnStop = func(l *tasks.Loop) string { return lastStoreLine(ctx, l) }
+	}
 	folder := &loopFolder{io: s.io, conn: s.conn, dir: o.outDir, flat: !s.labelled}
 	s.lastCells = map[string]*tasks.Info{}
 	watch, endBar := s.showRounds(ctx, &news, folder)
@@ -124,6 +129,30 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	return cmp.Or(cmdline.ReportedFailures(len(group.Names()), s.failed), ofFiles)
 }
 
+// lastStoreLine describes the stop of a loop whose local farm ends with the interrupted command.
+// It returns "" if somebody else has stopped the loop.
+func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
+	switch {
+	case ctx.Err() == nil:
+		return ""
+	case awaited.AwaitsStore(ctx):
+		const text = "waiting until loop %s has stored round %d, because the local farm ends with this command; " +
+			"a second Ctrl-C ends it at once, and drops the rounds after round %d"
+		return fmt.Sprintf(text, l.ID, l.RunningRound, l.Done)
+	}
+	const text = "the local farm ends after --timeout, so loop %s drops the rounds after round %d unless it stores them within seconds"
+	return fmt.Sprintf(text, l.ID, l.Done)
+}
+
+// lastSummary is view.LoopSummary for the end of the command. It promises no store if the farm ends too.
+func (s *stepOutput) lastSummary(l *tasks.Loop) string {
+	awaitsStore := l.State == tasks.Running && l.Stopping && l.StoreEvery > 0
+	if awaitsStore && s.conn.StartedFarm() {
+		return fmt.Sprintf("loop %s has not stored round %d, and the local farm ends; the namespaces show round %d", l.ID, l.RunningRound, l.Done)
+	}
+	return view.LoopSummary(l)
+}
+
 // reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the error of
 // the command.
 func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks.View, err error) error {
@@ -131,7 +160,7 @@ func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks
 	for _, line := range view.FailedMessages(report.Messages.Failed) {
 		s.io.Message("%s", line)
 	}
-	s.io.Message("%s", view.LoopSummary(l))
+	s.io.Message("%s", s.lastSummary(l))
 	command := s.options.completion(report, view.Selection(group.Names()))
 	switch {
 	case l.State == tasks.Succeeded:
