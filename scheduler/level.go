@@ -425,6 +425,8 @@ const (
 	// plannedEnds is the level from which a loop stores its stretch before a worker leaves on purpose.
 	// See steps_stretch_end.go.
 	plannedEnds = 11
+	// spreadStretches is the level from which a loop stores early to use a further worker. See steps_stretch_spread.go.
+	spreadStretches = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -27,6 +27,7 @@ import (
 //	steps_stretch_store.go   the store
 //	steps_stretch_loss.go    losses and failures
 //	steps_stretch_end.go     workers that leave on purpose
+//	steps_stretch_spread.go  workers that join
 //	steps_stretch_gate.go    other work in a member
 //	steps_stretch_check.go   what a loop with stretches cannot do
 //	steps_stretch_memory.go  drafts that do not fit into a worker
@@ -57,6 +58,7 @@ const (
 	byFullMemory
 	byShortage
 	byDrainingWorker
+	bySpareWorker
 )
 
 // Limits of stretches.
@@ -232,6 +234,7 @@ func (s *State) keepChanges(n *NamespaceRecord, t *TaskRecord, c *Complete) {
 	if c.Files != nil && h.wanted == noCause { // frames and models should not wait for the interval
 		h.wanted = byFiles
 	}
+	s.holders.seekSpareWorker(x, t, s.mayReceiveInputs, s.moment())
 }
 
 // followMessage asks for a store before the wave of a new message, unless that can run on a draft.

@@ -43,6 +43,8 @@ func (s *stretchScene) replaceWorker(change func(*WorkerUp)) {
 	s.do(c)
 }
 
+func asANode(*WorkerUp) {}
+
 func asMachine(c *WorkerUp) { c.Node = "" }
 
 func asMachineOfLevel10(c *WorkerUp) {
@@ -215,7 +217,7 @@ func TestShortDrainNamesItsRemedy(t *testing.T) {
 	}{
 		"a returned task":     {asMachine, returnCell, "give it a longer --drain-timeout"},
 		"an exit":             {asMachine, leave, "give it a longer --drain-timeout"},
-		"a node":              {func(*WorkerUp) {}, leave, `a node waits only briefly, so first use "farm node drain"`},
+		"a node":              {asANode, leave, `a node waits only briefly, so first use "farm node drain"`},
 		"a worker of release": {asMachineOfLevel10, returnCell, `its release does not wait, so first use "farm worker drain"`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -109,6 +109,7 @@ var storeCauses = map[storeCause]string{
 	byFullMemory:   "the memory of a node is full",
 
 	byDrainingWorker: "its workers are drained or stop",
+	bySpareWorker:    "further workers can take its namespaces",
 }
 
 func (x *stepRecord) describeStretches() StretchInfo {
