@@ -427,6 +427,8 @@ const (
 	plannedEnds = 11
 	// spreadStretches is the level from which a loop stores early to use a further worker. See steps_stretch_spread.go.
 	spreadStretches = 11
+	// awaitedStretches is the level from which the farm waits for the drafts of a silent worker. See steps_stretch_patience.go.
+	awaitedStretches = 11
 )
 
 // RaiseLevel raises the feature level.

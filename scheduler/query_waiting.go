@@ -15,7 +15,7 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	n := cmp.Or(t.behindIn(), s.namespaces.get(t.Home()))
 	switch {
 	case t.State == Running:
-		return s.workers.get(t.Worker).describeAwaitedAttempt(t)
+		return s.workers.get(t.Worker).describeAwaitedAttempt(t, s.steps.stretchOf(t))
 	case t.State != Queued:
 		return ""
 	case s.pause.on:

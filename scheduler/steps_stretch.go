@@ -24,14 +24,15 @@ import (
 // stepProgress.done counts only stored rounds. So an open stretch looks like one long round to the other
 // rules: its loop has neither succeeded nor stopped.
 //
-//	steps_stretch_store.go   the store
-//	steps_stretch_loss.go    losses and failures
-//	steps_stretch_end.go     workers that leave on purpose
-//	steps_stretch_spread.go  workers that join
-//	steps_stretch_gate.go    other work in a member
-//	steps_stretch_check.go   what a loop with stretches cannot do
-//	steps_stretch_memory.go  drafts that do not fit into a worker
-//	steps_stretch_record.go  the record, and the queries
+//	steps_stretch_store.go     the store
+//	steps_stretch_loss.go      losses and failures
+//	steps_stretch_end.go       workers that leave on purpose
+//	steps_stretch_spread.go    workers that join
+//	steps_stretch_patience.go  workers that are silent
+//	steps_stretch_gate.go      other work in a member
+//	steps_stretch_check.go     what a loop with stretches cannot do
+//	steps_stretch_memory.go    drafts that do not fit into a worker
+//	steps_stretch_record.go    the record, and the queries
 
 // stretchPhase is a state in the figure above.
 type stretchPhase uint64

@@ -130,7 +130,10 @@ func (d *draftHolders) isBound(t *TaskRecord, level uint64) bool {
 		return false
 	}
 	w := d.of(t.Namespace)
-	return w != nil && w.Drain && !w.Silent()
+	if w != nil && w.Silent() {
+		return w.waitForStretch(d.steps.of(t)) != nil
+	}
+	return w != nil && w.Drain
 }
 
 // followCandidate lists a candidate if it is bound.

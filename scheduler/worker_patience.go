@@ -13,7 +13,7 @@ import (
 // left, and a period without a leader uses none of it.
 //
 // A silent worker gets no tasks. It keeps the namespace of an awaited attempt, and an awaited
-// transaction keeps its places.
+// transaction keeps its places. steps_stretch_patience.go extends the wait to the stretches of loops.
 
 // Limits of the wait for one attempt of a silent worker, in nanoseconds.
 const (
@@ -21,7 +21,8 @@ const (
 	MaxPatience     = 24 * 3600 * second
 )
 
-// AwaitedAttempt is an attempt for which the farm waits, although its worker is silent.
+// AwaitedAttempt is an attempt for which the farm waits, although its worker is silent. From the
+// level awaitedStretches on, the number 0 stands for the stretch of the loop with that ID.
 type AwaitedAttempt struct {
 	AttemptRef
 	Left int64 // nanoseconds for which leaders will still wait
@@ -85,12 +86,15 @@ func (w *Worker) readPatience(r *wire.Reader) {
 }
 
 // Silent reports whether the farm waits for the worker to connect again. All its attempts are then
-// awaited ones.
+// awaited ones, or belong to an awaited stretch.
 func (w *Worker) Silent() bool { return len(w.awaited) > 0 }
 
-// Awaited returns the attempts of a silent worker that have not ended.
+// Awaited returns the attempts of a silent worker that have not ended, and likewise its stretches.
 func (s *State) Awaited(w *Worker) []AwaitedAttempt {
-	return slices.DeleteFunc(slices.Clone(w.awaited), func(a AwaitedAttempt) bool { return s.tasks.attemptOn(w, a.AttemptRef) == nil })
+	hasEnded := func(a AwaitedAttempt) bool {
+		return s.tasks.attemptOn(w, a.AttemptRef) == nil && !s.holders.namesStretchOn(a, w, s.Level)
+	}
+	return slices.DeleteFunc(slices.Clone(w.awaited), hasEnded)
 }
 
 // attemptOn returns the record of an attempt that the worker has, or nil.
@@ -141,6 +145,14 @@ func (s *State) workerSilent(c *WorkerSilent) Result {
 		if t := s.tasks.attemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.follows(t) {
 			kept[t] = true
 			w.awaited = append(w.awaited, a)
+		} else if s.holders.namesStretchOn(a, w, s.Level) {
+			w.awaited = append(w.awaited, a)
+			s.workers.mayBind = true
+		}
+	}
+	for _, t := range w.tasks {
+		if w.waitForStretch(s.steps.stretchOf(t)) != nil && !t.Cancelling {
+			kept[t] = true
 		}
 	}
 	if !w.Silent() {
@@ -220,10 +232,17 @@ func (s *State) ageChanged(t *TaskRecord) {
 }
 
 // describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not silent.
-func (w *Worker) describeAwaitedAttempt(t *TaskRecord) string {
+// loop is the loop in whose stretch the task runs, or nil.
+func (w *Worker) describeAwaitedAttempt(t *TaskRecord, loop *stepRecord) string {
+	describe := func(sequel string, left int64) string {
+		return "its worker " + w.ID + ", which is silent; " + sequel + " within " + strconv.FormatInt((left+second-1)/second, 10) + " s"
+	}
+	if a := w.waitForStretch(loop); a != nil {
+		return describe("the loop repeats its rounds", a.Left)
+	}
 	for _, a := range w.awaited {
 		if a.Task == t.ID {
-			return "its worker " + w.ID + ", which is silent; another attempt follows within " + strconv.FormatInt((a.Left+second-1)/second, 10) + " s"
+			return describe("another attempt follows", a.Left)
 		}
 	}
 	return ""

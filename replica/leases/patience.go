@@ -11,7 +11,8 @@ import (
 
 // The farm waits for an attempt of a silent worker until the silence is as long as the attempt had run
 // before it, up to the worker's limit. So the wait never costs more than a new attempt would. An
-// attempt that is younger than a lease ends with the lease.
+// attempt that is younger than a lease ends with the lease. The stretch of a loop counts like an attempt
+// of each worker that has one of its drafts.
 //
 // A new leader does not know when a worker fell silent. It knows the time of the last entry of the
 // leader before it, and assumes that the worker was alive then. While long attempts run, each leader
@@ -180,6 +181,7 @@ func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
 				awaited = append(awaited, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
 			}
 		}
+		awaited = append(awaited, v.awaitedStretches(w, x, k)...)
 	}
 	if len(awaited) == 0 {
 		v.propose(k, lost)
@@ -196,27 +198,48 @@ func (v *review) dead(w *scheduler.Worker, x *Session) bool {
 	return x != nil && x.hungUp && !x.hasHandlers || w.Node != "" && v.NodeEnded != nil && v.NodeEnded(w.Node)
 }
 
-// timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be nil.
-func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *scheduler.TaskRecord) time.Duration {
-	silence := v.patience.now
+// earnedWait returns the whole wait for work that has begun at a log time, and the part of it that is
+// over. The wait is 0 if the lease has covered it. x can be nil.
+func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began int64) (wait, silence time.Duration) {
+	silence = v.patience.now
 	if x != nil {
 		silence = v.now.Sub(x.lastMessage)
 	} else if k.greeted {
 		silence -= k.greetedAt
 	}
-	age := time.Duration(v.logTime-t.Began()) - silence
+	age := time.Duration(v.logTime-began) - silence
 	if x == nil && !k.greeted { // the time without a leader is no proof of work
-		known := time.Duration(v.patience.inherited - t.Began())
+		known := time.Duration(v.patience.inherited - began)
 		age = min(age, known+entryGap(known))
 	}
-	wait, lease := min(age, limitOf(w)), v.timesOf(w, x).Lease
-	if wait <= lease || x != nil && x.began[t.ID] != t.Attempt {
+	wait = min(age, limitOf(w))
+	if wait <= v.timesOf(w, x).Lease {
+		return 0, silence
+	}
+	return wait, silence
+}
+
+// timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be nil.
+func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *scheduler.TaskRecord) time.Duration {
+	wait, silence := v.earnedWait(w, x, k, t.Began())
+	if wait == 0 || x != nil && x.began[t.ID] != t.Attempt {
 		return 0
 	}
 	if w.ServesHandlers() {
-		wait += handlerMargin * lease
+		wait += handlerMargin * v.timesOf(w, x).Lease
 	}
 	return v.withinTimeout(t, wait-silence)
+}
+
+// awaitedStretches returns the waits for the stretches with drafts on a worker whose lease has ended. x can be nil.
+func (v *review) awaitedStretches(w *scheduler.Worker, x *Session, k *contact) (list []scheduler.AwaitedAttempt) {
+	began := scheduler.StretchesOn(v.s, w)
+	for _, loop := range slices.Sorted(maps.Keys(began)) {
+		if wait, silence := v.earnedWait(w, x, k, began[loop]); wait > silence {
+			list = append(list, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: loop}, Left: int64(wait - silence)})
+		}
+	}
+	return list
 }
 
 // withinTimeout shortens a wait, so that it ends a lease after the timeout of the attempt. The timeout
@@ -251,7 +274,11 @@ func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
 	default:
 		c.Cause = "it was silent for too long"
 		for _, a := range before {
-			a.Left = int64(v.withinTimeout(v.s.Task(a.Task), time.Duration(a.Left)-waited))
+			left := time.Duration(a.Left) - waited
+			if isStretch := a.Number == 0; !isStretch {
+				left = v.withinTimeout(v.s.Task(a.Task), left)
+			}
+			a.Left = int64(left)
 			if a.Left > 0 {
 				c.Awaited = append(c.Awaited, a)
 			}

@@ -290,3 +290,38 @@ func TestLossBetweenRegistrationAndSession(t *testing.T) {
 		t.Error("the attempt does not continue")
 	}
 }
+
+// The loop is in its third round, whose cell has only just been assigned.
+func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
+	const s, m = time.Second, time.Minute
+	for name, c := range map[string]struct {
+		level               uint64
+		patience, age, want time.Duration
+	}{
+		"young":              {11, 0, 2 * s, times.Lease},
+		"old":                {11, 0, 40 * s, 40 * s},
+		"beyond the default": {11, 0, 10 * m, 5 * m},
+		"own limit":          {11, 8 * m, 10 * m, 8 * m},
+		"earlier level":      {10, 0, 10 * m, times.Lease},
+	} {
+		w := &waiting{leader: newLeader(t)}
+		has := []string{"level:10", "level:9"}
+		w.commit(&scheduler.RaiseLevel{Level: c.level})
+		w.commit(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: has})
+		_, w.session = w.attach(&api.Hello{Worker: "w", Incarnation: 1, Has: has, Patience: int64(c.patience)})
+		w.commit(&scheduler.OpenStep{ID: "l", Group: []string{"c"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})
+		for _, took := range []time.Duration{0, c.age} {
+			w.pass(took, true)
+			cell := w.s.Head("c")
+			w.commit(&scheduler.Complete{Task: cell.ID, Attempt: cell.Attempt, Worker: "w", Incarnation: 1, Epoch: cell.Epoch,
+				BaseVersion: w.s.Namespace("c").Version, Status: scheduler.Success, Stretch: w.s.DraftOf(cell).Stretch})
+		}
+		began := w.now
+		for w.s.Worker("w") != nil && w.now.Sub(began) < time.Hour {
+			w.pass(reviewEvery, false)
+		}
+		if got := w.now.Sub(began); got < c.want || got > c.want+reviewEvery {
+			t.Errorf("%s: the farm has waited %v, want %v", name, got, c.want)
+		}
+	}
+}
