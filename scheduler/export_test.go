@@ -50,3 +50,10 @@ func CheckInvariants(s *State) error {
 	}
 	return s.CheckRecords(neverStop)
 }
+
+// WantSpread lets a loop store its stretch after the present round and spread its members, at any level.
+func WantSpread(s *State, loop string) {
+	if h := &s.steps.open[loop].stretch; h.phase == drafting {
+		h.wanted = bySpareWorker
+	}
+}

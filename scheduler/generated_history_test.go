@@ -52,6 +52,8 @@ type history struct {
 	tookEffect map[string]bool // by action and feature
 	tracing    bool
 	trace      []string
+
+	hasStretches, hasChangingWorkers bool // see changingWorkers
 }
 
 type replica struct {
@@ -305,6 +307,9 @@ func (h *history) send(token string, c Command) bool {
 
 // avoids reports whether a command would lead to a situation that the plan does not allow.
 func (h *history) avoids(c Command) bool {
+	if !h.plan.allows(changingWorkers) && h.mixesStretchesAndWorkers(c) {
+		return true
+	}
 	if !h.plan.allows("ID of a removed task") && slices.ContainsFunc(claimedIDs(c), h.isDismissed) {
 		return true
 	}

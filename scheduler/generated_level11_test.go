@@ -11,8 +11,8 @@ import (
 
 var level11 = levelPair{
 	newer:       11,
-	avoided:     []string{"ID of a removed task", "removal of last files"},
-	newFeatures: []string{"receive files", "free files", "shortage of a worker"},
+	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers},
+	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch"},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
 		ordinaryUse: "TestJobKeepsItsRemovedFailure",
@@ -38,6 +38,21 @@ var level11 = levelPair{
 		ordinaryUse: "TestRemovalOfALoopLeavesItsCellsWithoutFiles",
 		needs:       "loop, objects, files of a round, remove a loop, removal of last files",
 		expect:      expectRemovedFiles,
+	}, {
+		reason:      "a draining worker finishes the round of a stretch, and stores it",
+		ordinaryUse: "TestFirstTaskOfAStretchLeavesADrainingWorker",
+		needs:       "loop, run rounds, store now and then, drain a holder, " + changingWorkers,
+		expect:      expectStoreAtADrain,
+	}, {
+		reason:      "a loop stores while a round and a store still fit into the lifetime of its worker",
+		ordinaryUse: "TestWorkerKeepsDraftsUntilItsEndIsNear",
+		needs:       "loop, run rounds, store now and then, worker with an end, " + changingWorkers,
+		expect:      expectStoreBeforeAnEnd,
+	}, {
+		reason:      "a loop stores early to use a further worker",
+		ordinaryUse: "TestWorkerThatCannotHelpCausesNoStore",
+		needs:       "loop, run rounds, store now and then, join a worker, scarce workers, " + changingWorkers,
+		expect:      expectStoreForASpareWorker,
 	}},
 }
 

@@ -13,7 +13,7 @@ import (
 var stretchSubject = subject{
 	name: "stretches",
 	features: []string{"loop", "run rounds", "stop a loop", "submit", "message", "resumption", "prepared namespaces", "failure",
-		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "small portions"},
+		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "awaited stretch", "leave after the store", "small portions"},
 	frequent: []string{"store now and then", "shared entry"},
 	actions:  []action{{"run rounds", 14, (*history).runRounds}},
 }
@@ -42,13 +42,14 @@ func (h *history) runRounds() (reported bool) {
 			a := h.newAttempt(h.pickTask(running))
 			a.Duration = second / 1000
 			a.changeNamespaces()
-			if a.maySend() && a.roll("sends", 3) == 0 {
+			if h.plan.allows("message") && a.maySend() && a.roll("sends", 3) == 0 {
 				a.sendMessage()
 			}
 			a.lacksMemory()
 			reported = a.deliver() || reported
 		})
 	}
+	h.changeWorkers()
 	return reported
 }
 

@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"maps"
 	"slices"
 
 	"farm/internal/resources"
@@ -138,6 +139,9 @@ func (h *history) silenceWorker(w *Worker) bool {
 		if h.canReport(t) {
 			c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef: attemptOf(t), Left: 90 * second})
 		}
+	}
+	if loops := slices.Sorted(maps.Keys(StretchesOn(h.s, w))); len(loops) > 0 && h.uses("awaited stretch", 1) {
+		c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef: AttemptRef{Task: loops[0]}, Left: 90 * second})
 	}
 	return h.send("", c)
 }
