@@ -126,6 +126,8 @@ func (k *worker) injectFault(e *Event) {
 	switch e.Do {
 	case doKill:
 		k.die(e.For)
+	case doLeave:
+		k.do(func() { k.leave(e.For) })
 	case doPause:
 		k.pause(e.For)
 	case doCut:

@@ -64,7 +64,7 @@
 //	          after too many it is parked
 //	patience  farm waits for a long attempt of a silent worker about as long as it has run,
 //	          counting only time with a leader, and for no other attempt; a silent worker
-//	          receives no tasks
+//	          receives no tasks, except for those of a stretch for which farm waits likewise
 //	kept      the lost attempt of a worker that returns continues if nothing has replaced it, and the
 //	          worker is never told to abandon it
 //	fault     a fault of a worker uses no retry, unless all suitable workers are unfit for the task
@@ -82,7 +82,8 @@
 //	job       each result is folded once, and a job ends when all its tasks have ended
 //	slots     no worker has more attempts than its slots allow, and farm counts the busy
 //	          slots correctly; no call waits while its deployment has a free slot
-//	drain     a draining worker receives no tasks, also after a restart; a stopped one never returns
+//	drain     a draining worker receives only tasks that continue its drafts, also after a restart; a stopped
+//	          one never returns
 //	labels    a worker has all labels and handlers that its tasks need, and workers with
 //	          handlers receive no cells
 //	snooze    postponing a task does not count as a failure
@@ -117,7 +118,8 @@
 //	          complete, or all members have voted; clients see the true progress
 //	unbroken  each namespace runs the tasks of a loop in the order of a run without faults
 //	stretch   a loop that stores only now and then commits only states that an unbroken loop could have, with the
-//	          same total of random transfers; no other task runs in a member between two stores
+//	          same total of random transfers; no other task runs in a member between two stores; a planned
+//	          end costs no stretch
 //	growth    a loop keeps one succeeded task for each member, and no record of the others
 //	undo      an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the

@@ -135,6 +135,7 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 	} else if limit == 0 {
 		limit = 5 * time.Minute
 	}
+	n.checkWaitForStretch(w, awaited, limit)
 	k := n.w.worker(c.Worker)
 	for _, t := range s.Assigned(c.Worker) {
 		id := attemptID{c.Worker, c.Incarnation, t.ID, t.Attempt}
@@ -151,6 +152,18 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 		case i >= 0 && !w.Silent() && extra == 0 && n.sawEnd[life]:
 			n.w.fail("patience", "farm waits for task %s, although the system of %s has closed its connection", t.ID, c.Worker)
 		}
+	}
+}
+
+// checkWaitForStretch checks that the leader waits no longer for a stretch than it has run.
+func (n *node) checkWaitForStretch(w *scheduler.Worker, awaited []scheduler.AwaitedAttempt, limit time.Duration) {
+	i := slices.IndexFunc(awaited, func(a scheduler.AwaitedAttempt) bool { return a.Task == stretchedID })
+	if i < 0 || w.Silent() {
+		return
+	}
+	age := time.Duration(n.logTime() - n.w.checker.state.StepInfo(stretchedID, nil).StoredAt)
+	if left := time.Duration(awaited[i].Left); left > min(age, limit) {
+		n.w.fail("patience", "farm waits %v on %s for a stretch that is at most %v old", left, w.ID, age)
 	}
 }
 
@@ -180,11 +193,19 @@ func (l *link) hangUp() {
 // followSilence follows an accepted WorkerSilent.
 func (c *checker) followSilence(x *scheduler.WorkerSilent, b priorState) {
 	left := map[string]time.Duration{}
+	if w := c.state.Worker(x.Worker); w != nil {
+		for _, a := range c.state.Awaited(w) {
+			if a.Task == stretchedID {
+				left[stretchedID] = time.Duration(a.Left)
+			}
+		}
+	}
 	b.attempts = slices.DeleteFunc(b.attempts, func(a *attemptID) bool {
 		t := c.state.Task(a.task)
 		i := slices.IndexFunc(x.Awaited, func(o scheduler.AwaitedAttempt) bool { return o.Task == a.task && o.Number == a.number })
 		kept := t.LiveAttempt(a.number) != nil
-		switch {
+		switch _, awaitsStretch := left[stretchedID]; {
+		case kept && awaitsStretch && c.isInStretch(t):
 		case kept && (i < 0 || t.Losses != b.losses[a.task]):
 			c.w.fail("patience", "the silent worker %s keeps task %s with %d losses; the leader waits for %v", x.Worker, t.ID, t.Losses, x.Awaited)
 		case kept:
@@ -240,9 +261,13 @@ func (c *checker) checkPatience() {
 				continue
 			}
 			left, awaited := silence.left[t.ID]
+			mayFollow := false
+			if ofStretch, awaitsStretch := silence.left[stretchedID]; awaitsStretch && c.isInStretch(t) {
+				left, awaited, mayFollow = ofStretch, true, true
+			}
 			repeated := time.Duration(c.w.stats.Leaders-silence.leaders) * (unsavedWait + leaseTime)
 			switch waited := e.worked - silence.worked; {
-			case !awaited || e.follower[id] || t.Cancelling:
+			case !awaited || e.follower[id] && !mayFollow || t.Cancelling:
 				c.w.fail("patience", "the silent worker %s has task %s, for which farm must not wait", w.ID, t.ID)
 			case waited > max(left, leaseTime)+repeated+ageError:
 				c.w.fail("patience", "farm has waited %v for task %s on %s, instead of %v", waited, t.ID, w.ID, left)
@@ -259,3 +284,5 @@ func (c *checker) follows(t *scheduler.TaskRecord) bool {
 	}
 	return t.Home() != "" && c.state.Head(t.Namespace) != t
 }
+
+func (c *checker) isInStretch(t *scheduler.TaskRecord) bool { return c.state.DraftOf(t).Stretch != 0 }

@@ -65,6 +65,10 @@ func drawSteps(seed uint64) *Plan {
 	d.addLoopInFullFarm()
 	if seed%2 == 0 {
 		d.addStretchedLoop()
+		d.addPlannedEnds()
+	}
+	if seed%4 == 2 {
+		d.plan.Events = slices.DeleteFunc(d.plan.Events, isUnplanned)
 	}
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	return d.plan

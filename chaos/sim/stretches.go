@@ -58,13 +58,19 @@ func (d *planner) addStretchedLoop() {
 	}
 }
 
-// storeEvery returns the interval of the loop. It is a few rounds, or most of them.
-func (p *Plan) storeEvery() time.Duration { return p.Task * time.Duration(10+p.Seed%3*100) }
+// storeEvery returns the interval of the loop. It is a few rounds, or most of them. Among planned
+// ends, it is longer than the loop, so that workers join old stretches.
+func (p *Plan) storeEvery() time.Duration {
+	if p.hasOnlyPlannedEnds() {
+		return time.Hour
+	}
+	return p.Task * time.Duration(10+p.Seed%3*100)
+}
 
 // draftLimits returns the memory of each worker. In a quarter of the plans, the variables of the loop
 // outgrow it: each round adds about 12 bytes to each member.
 func (p *Plan) draftLimits() attempts.DraftLimits {
-	if p.Seed%4 != 3 {
+	if p.Seed%4 != 3 || p.hasOnlyPlannedEnds() {
 		return attempts.DraftLimits{}
 	}
 	return attempts.DraftLimits{Offered: 400 * int64(1+p.Seed/4%4), Own: 300, OwnSetting: "its --own-memory"}
@@ -81,7 +87,7 @@ func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 	case luck%150 == 0:
 		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/150%2]
 		return
-	case luck%60 == 1: // the worker runs out of memory, and drops its drafts
+	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its drafts
 		k.after(k.w.plan.Task/4, func() {
 			k.tracker.Limits.Own = 1
 			k.tracker.Evict(0)
@@ -162,6 +168,9 @@ func (c *checker) checkStretchedLoop(x *expectedStep) {
 	}
 	if strings.Contains(got.StoresBecause, "lacks memory") && int(got.Done) > x.loop.round {
 		c.w.stats.tight++
+	}
+	if int(got.Losses) > x.loop.losses {
+		c.checkNewLoss(got)
 	}
 	c.w.stats.dropped += int(got.Losses) - x.loop.losses
 	x.loop.round, x.loop.losses = int(got.Done), int(got.Losses)

@@ -240,6 +240,9 @@ func (k *worker) welcome() {
 	if k.resized { // the leader may have an old number
 		k.reportSlots()
 	}
+	if k.tracker.Draining {
+		k.announceEnd()
+	}
 	k.tracker.Resume()
 }
 
@@ -461,7 +464,7 @@ func putItems(c *scheduler.Delta) (items []*api.Item) {
 
 // evict sometimes forgets a namespace, like a worker whose memory is full.
 func (k *worker) evict() {
-	if k.w.plan.Calm || k.w.healthy || k.rnd.IntN(40) > 0 {
+	if k.w.plan.Calm || k.w.healthy || k.rnd.IntN(40) > 0 || k.w.plan.hasOnlyPlannedEnds() {
 		return
 	}
 	k.tracker.Evict(k.tracker.MemoryBytes - 1)

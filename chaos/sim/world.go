@@ -202,6 +202,8 @@ type world struct {
 	tracing bool
 	trace   []string
 	err     error
+
+	hasHastyEnd bool // a leaving worker has run out of time
 }
 
 // epoch is the wall-clock time at the start, in Unix nanoseconds.
