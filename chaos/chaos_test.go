@@ -70,6 +70,10 @@ func TestStretches(t *testing.T) {
 	runScenarios(t, sample(t, "stretches"))
 }
 
+func TestPlannedEnds(t *testing.T) {
+	runScenarios(t, sample(t, "ends"), sample(t, "restarts"))
+}
+
 func TestLoopsOfALargeGroup(t *testing.T) {
 	sc := sample(t, "loops")
 	sc.contexts = 300

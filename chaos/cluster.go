@@ -50,13 +50,14 @@ type node struct {
 type clusterOptions struct {
 	dir, binary, logStore string
 	nodes                 int
-	workers               int      // number of processes that serve handlers
-	machines              int      // number of processes of "farm worker"; if there are any, the nodes run no work
-	files                 bool     // the machines run programs and commands
-	args                  []string // additional arguments of farm node
-	smallDisk             bool     // put the folder of the last node on a small file system, if the system permits it
-	fixture               string   // name of an archive with the data of the first node
-	oldBinary             string   // if set, the nodes begin with this release, and the farm is open
+	workers               int           // number of processes that serve handlers
+	machines              int           // number of processes of "farm worker"; if there are any, the nodes run no work
+	drainTimeout          time.Duration // as in Scenario
+	files                 bool          // the machines run programs and commands
+	args                  []string      // additional arguments of farm node
+	smallDisk             bool          // put the folder of the last node on a small file system, if the system permits it
+	fixture               string        // name of an archive with the data of the first node
+	oldBinary             string        // if set, the nodes begin with this release, and the farm is open
 }
 
 // cluster is a farm of real processes. Any goroutine may call its methods, but only one at a

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"farm/api"
 	"farm/tasks"
@@ -64,7 +66,7 @@ func (c *cluster) spawnMachine(name string) error {
 	}
 	defer log.Close()
 	cmd := exec.Command(c.options.binary, "worker", "--join", strings.Join(c.proxyAddrs(), ","), "--token-file", c.machineTokenPath(),
-		"--name", name, "--slots", strconv.Itoa(machineSlots), "--drain-timeout", "1s")
+		"--name", name, "--slots", strconv.Itoa(machineSlots), "--drain-timeout", cmp.Or(c.options.drainTimeout, time.Second).String())
 	if c.options.files {
 		if err := os.MkdirAll(c.gatesPath(), 0o700); err != nil {
 			return err

@@ -165,6 +165,7 @@ func (x *run) setUp(ctx context.Context) error {
 		return err
 	}
 	o := clusterOptions{workers: x.scenario.workers, machines: x.scenario.machines, files: x.scenario.files, dir: x.dir, binary: x.options.Binary, logStore: x.options.LogStore, nodes: x.options.Nodes, args: x.scenario.args, smallDisk: x.scenario.smallDisk}
+	o.drainTimeout = x.scenario.drainTimeout
 	if x.scenario.fixture != "" {
 		o.fixture = x.scenario.fixture + "-" + x.options.LogStore
 	}

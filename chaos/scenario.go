@@ -31,6 +31,8 @@ type Scenario struct {
 	needsReplays  bool     // each kill hits a running task, and the run fails if no task was replayed
 	needsDamage   bool     // the run fails if farm did not find any damage
 	measuresGaps  bool     // measure the longest time without a finished cell
+
+	drainTimeout time.Duration // of the machines; 0 means a second
 }
 
 // silences are the faults in which a node stops answering but keeps its connections open.
@@ -116,6 +118,13 @@ func Scenarios() []Scenario {
 		{Name: "stretches", About: "processes, worker machines and nodes die between and during the stores of loops with --store-every",
 			Faults:  []string{"stretch-cells", "stretch-methods"},
 			Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond}, contexts: 6, machines: 2, files: true, builds: true},
+		{Name: "ends", About: "worker machines are drained and stopped during loops with --store-every, which must lose no round",
+			Faults:  []string{"ends-cells", "ends-methods"},
+			Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond}, contexts: 6, machines: 2, files: true, builds: true,
+			drainTimeout: 10 * time.Second},
+		{Name: "restarts", About: "nodes restart in turn and together under a loop with --store-every, which must lose no round",
+			Faults:  []string{"ends-nodes"},
+			Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond}, contexts: 6},
 	}
 }
 

@@ -20,7 +20,7 @@ func (c choice) has(test string) bool {
 // sizes, long waits, and further builds of farm or of the standard library.
 var gateChoices = map[string]choice{
 	"farm/bench":          {only: []string{"TestInitializationIsCheap"}},
-	"farm/chaos":          {except: []string{"TestHostileCells", "TestLoopsOfALargeGroup", "TestStretches"}},
+	"farm/chaos":          {except: []string{"TestHostileCells", "TestLoopsOfALargeGroup", "TestPlannedEnds", "TestStretches"}},
 	"farm/chaos/features": {except: []string{"TestClocksRecover"}},
 	"farm/chaos/moved":    {only: []string{"TestLostWorkerChangesNothing", "TestTasksSubmitTasks"}},
 	"farm/chaos/sim":      {except: []string{"TestMutations"}},

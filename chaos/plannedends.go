@@ -1,0 +1,140 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"syscall"
+
+	"farm/tasks"
+)
+
+// The scenarios "ends" and "restarts" run the loop of the scenario "stretches" through planned ends
+// only. Each end meets an open stretch, and the loop must count no loss.
+
+// Planned ends of the workers of a loop, on machines and on nodes.
+var (
+	endsOfMachines = []faultFunc{stopMachinesInTurn, drainMachines, stopMachinesTogether, rollingRestart}
+	endsOfNodes    = []faultFunc{rollingRestart, drainNodes, stopNodesTogether}
+)
+
+// throughPlannedEnds returns the fault that runs the loop with some code through some ends.
+func throughPlannedEnds(code stretchCode, ends []faultFunc) faultFunc {
+	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+		s, err := prepareStretches(ctx, x, code)
+		if err != nil {
+			return "", err
+		}
+		for _, end := range ends {
+			if err := s.compareAhead(ctx); err != nil {
+				return "", err
+			}
+			evidence, err := end(ctx, x, r)
+			if err != nil {
+				return "", err
+			}
+			if err := s.awaitProgress(ctx); err != nil {
+				return "", err
+			}
+			if s.seen.Losses > 0 {
+				x.violate(promiseDurable, "loop %s has lost a stretch at a planned end (%s): %s", s.task.ID, evidence, s.seen.LastLoss)
+				break
+			}
+		}
+		if _, err := s.farm.StopLoop(ctx, s.task.ID); err != nil {
+			return "", err
+		}
+		if err := s.compareEnd(ctx, tasks.Cancelled); err != nil {
+			return "", err
+		}
+		x.checked("loop %s: no planned end has cost a round, and %d stored states are exact", s.task.ID, s.compared)
+		return fmt.Sprintf("%d losses in %d rounds", s.seen.Losses, s.seen.Done), nil
+	}
+}
+
+func stopMachinesInTurn(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
+	for _, m := range x.cluster.runningMachines() {
+		if err := errors.Join(x.endMachine(ctx, m, syscall.SIGTERM), x.cluster.spawnMachine(m.name)); err != nil {
+			return "", err
+		}
+		if err := x.cluster.awaitHealthy(ctx); err != nil {
+			return "", err
+		}
+	}
+	return "one machine after the other has stopped", nil
+}
+
+func stopMachinesTogether(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
+	machines := x.cluster.runningMachines()
+	err := atOnce(machines, func(m *machine) error { return x.endMachine(ctx, m, syscall.SIGTERM) })
+	for _, m := range machines {
+		err = errors.Join(err, x.cluster.spawnMachine(m.name))
+	}
+	return "all machines have stopped together", errors.Join(err, x.cluster.awaitHealthy(ctx))
+}
+
+func stopNodesTogether(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
+	nodes := x.cluster.members()
+	err := atOnce(nodes, func(n *node) error { return x.stop(ctx, n) })
+	for _, n := range nodes {
+		err = errors.Join(err, x.cluster.spawn(n))
+	}
+	return "all nodes have stopped together", errors.Join(err, x.cluster.awaitHealthy(ctx))
+}
+
+func atOnce[T any](list []T, do func(T) error) error {
+	errs := make([]error, len(list))
+	var running sync.WaitGroup
+	for i, element := range list {
+		running.Go(func() { errs[i] = do(element) })
+	}
+	running.Wait()
+	return errors.Join(errs...)
+}
+
+// drainMachines drains each machine, and kills it as soon as it has no attempts left.
+func drainMachines(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
+	for _, m := range x.cluster.runningMachines() {
+		err := x.whileDrained(ctx, m.name, func() error {
+			return errors.Join(x.endMachine(ctx, m, syscall.SIGKILL), x.cluster.spawnMachine(m.name))
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	return "each machine was drained and killed", nil
+}
+
+// drainNodes is like drainMachines.
+func drainNodes(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
+	for _, n := range x.cluster.members() {
+		if err := x.whileDrained(ctx, n.id, func() error { return errors.Join(x.kill(n), x.cluster.spawn(n)) }); err != nil {
+			return "", err
+		}
+	}
+	return "each node was drained and killed", nil
+}
+
+// whileDrained drains a worker as "farm worker drain" does, lets restart replace it, and ends the drain.
+func (x *run) whileDrained(ctx context.Context, name string, restart func() error) error {
+	farm := x.load.clients[0]
+	if _, err := farm.DrainWorker(ctx, name, false); err != nil {
+		return err
+	}
+	err := x.waitUntil(ctx, name+" has no attempts left", func() bool {
+		w, _ := x.cluster.listedWorker(ctx, name)
+		return w.GetState() == "draining" && w.GetAssigned() == 0
+	})
+	if err != nil {
+		return err
+	}
+	if err := restart(); err != nil {
+		return err
+	}
+	if _, err := farm.DrainWorker(ctx, name, true); err != nil {
+		return err
+	}
+	return x.cluster.awaitHealthy(ctx)
+}
