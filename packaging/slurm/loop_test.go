@@ -1,0 +1,31 @@
+package slurm
+
+import (
+	"strconv"
+	"strings"
+)
+
+// The rounds take longer than an allocation drains, so the loop must judge by its own pace. Each
+// allocation lasts a minute.
+func testLoopThroughAllocations(u user) {
+	u.dev()
+	u.start(`exec farm worker --slurm "-J $JOB -c 2 -t 1" --allocations 1 --drain-timeout 1s --log-level warn`)
+	u.sh(`farm exec 'c{0..1}' 'import "time"; n := 0'`)
+	u.sh(`farm exec --id night --detach --rounds 1000 --store-every 1h 'c{0..1}' 'n++; time.Sleep(2 * time.Second)'`)
+	show := func(field string) int {
+		number, _ := strconv.Atoi(strings.TrimSpace(u.sh("farm task show -o '{{." + field + "}}' night"))) // 0 if it is left out
+		return number
+	}
+	for allocation := 1; allocation <= 3; allocation++ {
+		u.await("a stretch in allocation "+strconv.Itoa(allocation), func() bool {
+			return len(u.jobs("all", "%A")) >= allocation && show("running_round") > show("done")+2
+		})
+		reached := show("running_round")
+		u.await("its store", func() bool { return show("done") >= reached })
+	}
+	u.sh("farm task cancel night; farm task wait night || true")
+	done := strconv.Itoa(show("done"))
+	if got := u.sh("farm get 'c{0..1}' n"); show("losses") != 0 || got != "c0: "+done+"\nc1: "+done+"\n" {
+		u.Errorf("the namespaces have %q, and the loop is:\n%s", got, u.sh("farm task show night"))
+	}
+}
