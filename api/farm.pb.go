@@ -17041,8 +17041,9 @@ type StepPlace struct {
 	Stretch uint64 `protobuf:"varint,30,opt,name=stretch,proto3" json:"stretch,omitempty"` // no other stretch has this number; 0: the task reports its changes as usual
 	// Number of the stretch's tasks before this one in the namespace. With 0, a draft begins from the committed items.
 	Draft         uint64 `protobuf:"varint,31,opt,name=draft,proto3" json:"draft,omitempty"`
-	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                        // the task runs no code, and reports all changes of the draft
-	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"` // the loop has OpenStep.store_every, so a killed process is no failure, also outside a stretch
+	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                                    // the task runs no code, and reports all changes of the draft
+	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`             // the loop has OpenStep.store_every, so a killed process is no failure, also outside a stretch
+	SurvivesDrain bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"` // the loop stores the draft if its holder drains. From feature level 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17129,6 +17130,13 @@ func (x *StepPlace) GetStores() bool {
 func (x *StepPlace) GetMayRepeat() bool {
 	if x != nil {
 		return x.MayRepeat
+	}
+	return false
+}
+
+func (x *StepPlace) GetSurvivesDrain() bool {
+	if x != nil {
+		return x.SurvivesDrain
 	}
 	return false
 }
@@ -22074,7 +22082,7 @@ const file_farm_proto_rawDesc = "" +
 	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
 	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\"\xd9\x01\n" +
+	"knowsSteps\"\x80\x02\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -22085,7 +22093,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05draft\x18\x1f \x01(\x04R\x05draft\x12\x16\n" +
 	"\x06stores\x18  \x01(\bR\x06stores\x12\x1d\n" +
 	"\n" +
-	"may_repeat\x18! \x01(\bR\tmayRepeat\"\xc3\x01\n" +
+	"may_repeat\x18! \x01(\bR\tmayRepeat\x12%\n" +
+	"\x0esurvives_drain\x18\" \x01(\bR\rsurvivesDrain\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +

@@ -558,6 +558,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		d := s.DraftOf(t)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
 		a.Step.MayRepeat = d.Cell != nil
+		a.Step.SurvivesDrain = d.Stretch != 0 && feature.PlannedEnds.In(s.Level)
 		a.Work = x.loopArgs.lend(d.Lender, a.Work)
 	}
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages

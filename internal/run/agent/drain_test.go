@@ -12,15 +12,18 @@ import (
 // inStretch returns the assignment of the task of a stretch that follows so many others.
 func inStretch(task string, draft uint64, stores bool) *api.Instruction {
 	i := inNamespace(assign(task, "x"), draft+1)
-	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: draft, Stores: stores}
+	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: draft, Stores: stores, SurvivesDrain: true}
 	return i
 }
 
 // drainWithDraft returns an agent that has a draft and no attempt, and has begun to drain.
-func drainWithDraft(t *testing.T) (*rig, *stream) {
+func drainWithDraft(t *testing.T) (*rig, *stream) { return drainAfter(t, inStretch("cell", 0, false)) }
+
+// drainAfter is drainWithDraft for a given assignment of the task "cell".
+func drainAfter(t *testing.T, cell *api.Instruction) (*rig, *stream) {
 	r := newRig(t, func(c *Config) { c.DrainTimeout, c.CacheBytes = time.Hour, 1<<20 })
 	s := r.run(r.manual("x"))
-	s.say(inStretch("cell", 0, false))
+	s.say(cell)
 	r.expect("start cell as x")
 	r.finish("cell")
 	s.awaitReports("cell")
@@ -80,6 +83,17 @@ func TestDraftDoesNotProlongADrain(t *testing.T) {
 		s.say(inStretch("waiting", 1, false))
 		time.Sleep(time.Hour)
 		s.awaitReturns("waiting")
+		if err := soon(t, r.ended); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestDrainAwaitsNoStoreAtALowerFeatureLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cell := inStretch("cell", 0, false)
+		cell.GetAssign().Step.SurvivesDrain = false
+		r, _ := drainAfter(t, cell)
 		if err := soon(t, r.ended); err != nil {
 			t.Error(err)
 		}

@@ -92,6 +92,7 @@ const (
 	LastingArguments // the messages of a loop keep its arguments when it loses StoreEvery
 	ReceivedFiles    // the files of a loop that a client has received give way on low disks
 	DraftShortages   // a loop runs ordinary rounds while its drafts do not fit into a worker
+	PlannedEnds      // a loop stores its stretch before a worker leaves on purpose
 
 	count
 )
@@ -186,6 +187,7 @@ var table = [count]struct {
 	LastingArguments: {level: 11},
 	ReceivedFiles:    {level: 11},
 	DraftShortages:   {level: 11},
+	PlannedEnds:      {level: 11},
 }
 
 // Level returns the first feature level that has the feature.

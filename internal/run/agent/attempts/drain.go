@@ -3,12 +3,18 @@ package attempts
 // A loop stores after its present round when one of its workers drains. Until then, the worker runs
 // the tasks that continue its drafts, because no other worker can.
 
-// staysInDrain reports whether a draining worker runs an attempt that has not started.
-func (t *Tracker) staysInDrain(a *Attempt) bool { return a.draft > 0 && !t.DropsDrafts }
+// awaitsStores reports whether a drain must wait for the drafts. At a lower feature level, no store would come.
+func (t *Tracker) awaitsStores() bool { return t.draftsSurviveDrain && !t.DropsDrafts }
 
-// HasDrafts reports whether a loop would lose rounds if the worker ended now. A reported store counts
-// until the leader has answered.
+// staysInDrain reports whether a draining worker runs an attempt that has not started.
+func (t *Tracker) staysInDrain(a *Attempt) bool { return a.draft > 0 && t.awaitsStores() }
+
+// HasDrafts reports whether a loop would lose rounds if the worker ended now, and can store them if it
+// waits. A reported store counts until the leader has answered.
 func (t *Tracker) HasDrafts() bool {
+	if !t.draftsSurviveDrain {
+		return false
+	}
 	for _, ns := range t.namespaces {
 		if ns.hasOpenDraft() || ns.draft != nil && ns.draft.stored && len(ns.unsettled) > 0 {
 			return true

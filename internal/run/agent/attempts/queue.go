@@ -171,7 +171,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true
 		}
-		mustLeave := t.DropsDrafts || before.IsZero() && !t.Draining
+		mustLeave := t.Draining && !t.awaitsStores() || before.IsZero() && !t.Draining
 		if ns.canStart() && ns.queue[0].draft > 0 && !mustLeave {
 			return true
 		}
