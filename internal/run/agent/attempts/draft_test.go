@@ -153,6 +153,18 @@ func TestWorkerAsksAboutIdleDrafts(t *testing.T) {
 	s.out.expect(t, "forgot n")
 }
 
+func TestDrainingWorkerAsksSoonAboutIdleDrafts(t *testing.T) {
+	s, now := newKeptDraft(), time.Time{}.Add(time.Second)
+	s.Draining = true
+	if asked := s.TakeIdleDrafts(now); len(asked) != 1 || !s.HasDrafts() {
+		t.Fatalf("after a second, the worker asks about %v, and waits: %t", asked, s.HasDrafts())
+	}
+	s.Handle(droppedDraft(7), now)
+	if s.HasDrafts() {
+		t.Error("the drain waits for a dropped draft")
+	}
+}
+
 func droppedDraft(stretch uint64) *api.Instruction {
 	return &api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: &api.DraftName{Namespace: "n", Stretch: stretch}}}
 }

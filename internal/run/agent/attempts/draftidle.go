@@ -17,6 +17,8 @@ const (
 	// idleDraftTime is the time without a task after which the worker asks about a draft, and the
 	// time between two questions.
 	idleDraftTime = 30 * time.Second
+	// idleDraftTimeInDrain replaces it during a drain, which waits for each draft.
+	idleDraftTimeInDrain = 250 * time.Millisecond
 	// maxIdleDrafts limits the drafts in one question.
 	maxIdleDrafts = 1000
 )
@@ -24,14 +26,18 @@ const (
 // TakeIdleDrafts returns the drafts about which the worker must now ask the leader. It also releases
 // the namespaces of ended loops.
 func (t *Tracker) TakeIdleDrafts(now time.Time) (names []*api.DraftName) {
-	if now.Sub(t.askedAt) < idleDraftTime {
+	idleTime := idleDraftTime
+	if t.Draining {
+		idleTime = idleDraftTimeInDrain
+	}
+	if now.Sub(t.askedAt) < idleTime {
 		return nil
 	}
 	t.askedAt = now
 	t.releaseIdleMembers(now)
 	for e := t.recent.Back(); e != nil && len(names) < maxIdleDrafts; e = e.Prev() {
 		ns := e.Value.(*CachedNamespace)
-		if ns.hasIdleDraft() && now.Sub(ns.draft.used) >= idleDraftTime {
+		if ns.hasIdleDraft() && now.Sub(ns.draft.used) >= idleTime {
 			names = append(names, &api.DraftName{Namespace: ns.Name, Stretch: ns.draft.stretch})
 		}
 	}
