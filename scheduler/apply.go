@@ -327,6 +327,7 @@ func (s *State) Step(c Command) Result {
 			row.auditCommand(s, c)
 		}
 		row.reviewPlaces(s, c)
+		s.holders.dropStranded(c, s.moment())
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()

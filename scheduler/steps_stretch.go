@@ -27,6 +27,7 @@ import (
 //	steps_stretch_store.go     the store
 //	steps_stretch_loss.go      losses and failures
 //	steps_stretch_end.go       workers that leave on purpose
+//	steps_stretch_stranded.go  rounds that such a worker would await in vain
 //	steps_stretch_spread.go    workers that join
 //	steps_stretch_patience.go  workers that are silent
 //	steps_stretch_gate.go      other work in a member

@@ -180,7 +180,7 @@ func (s *State) assignBound() (hasLost bool) {
 	return hasLost
 }
 
-// draftsOn returns the number of drafts that a loop would lose with a worker.
+// draftsOn returns the number of drafts that a loop would lose with a worker. With nil, it counts those whose worker is gone.
 func (d *draftHolders) draftsOn(x *stepRecord, w *Worker) (count int) {
 	h := &x.stretch
 	if !h.canBeLost() {

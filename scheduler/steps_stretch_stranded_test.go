@@ -1,0 +1,47 @@
+package scheduler
+
+import "testing"
+
+func TestLastWorkerLeavesInTheFirstRoundOfAStretch(t *testing.T) {
+	returnCell := func(s *stretchScene) {
+		cell := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+	}
+	runCell := func(s *stretchScene) { s.runIn("c0") }
+	drain := func(s *stretchScene) { s.drain("w") }
+	for name, events := range map[string][]func(*stretchScene){
+		"the draft comes first": {runCell, drain, returnCell},
+		"the draft comes last":  {drain, returnCell, runCell},
+		"the drain comes last":  {runCell, func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(1))}) }, returnCell, drain},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+				s.beginInRound(2)
+				for _, event := range events {
+					event(s)
+				}
+				if drafts := s.unstoredOn("w"); drafts > 0 {
+					t.Fatalf("the worker waits with %d drafts for a round that cannot end", drafts)
+				}
+				s.leave("w")
+				s.restartWorker()
+				s.wantSuccess()
+				s.wantLosses(0, "")
+			})
+		})
+	}
+}
+
+func TestDrainEndsWhenAnotherHolderIsLost(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.spreadOverThree()
+		s.drain("w")
+		s.drain("x")
+		s.leave("y")
+		if drafts := s.unstoredOn("w") + s.unstoredOn("x"); drafts > 0 {
+			t.Fatalf("the workers wait with %d drafts for a round that cannot end", drafts)
+		}
+		s.restartWorker()
+		s.wantRepetition("was lost while another one drained")
+	})
+}
