@@ -199,15 +199,24 @@ func (d *draftHolders) draftsOn(x *stepRecord, w *Worker) (count int) {
 }
 
 // UnstoredDrafts returns the number of namespaces that a worker must still store before it can end
-// without a loss. It is 0 at the feature levels at which a drain is a loss anyway.
+// without a loss. It is 0 at the feature levels at which a drain is a loss anyway. It leaves out the
+// loops in paused queues, because whoever has paused them may resume them only after the drain.
 func UnstoredDrafts(s *State, w *Worker) (count int) {
 	if s.Level < plannedEnds {
 		return 0
 	}
 	for _, x := range s.steps.loops {
-		count += s.holders.draftsOn(x, w)
+		if !s.holders.isPaused(x) {
+			count += s.holders.draftsOn(x, w)
+		}
 	}
 	return count
+}
+
+// isPaused reports whether the queue of a loop's cells is paused.
+func (d *draftHolders) isPaused(x *stepRecord) bool {
+	q := d.workers.placement.Queue(cmp.Or(x.task.Options.Queue, DefaultQueue))
+	return q != nil && q.IsPaused()
 }
 
 // draining returns an incarnation of a worker if it drains, and otherwise nil.
@@ -227,7 +236,7 @@ func (d *draftHolders) followReturn(c *Return, at moment) {
 	}
 	for _, a := range c.Attempts {
 		if t := d.tasks.attemptOn(w, a); t != nil && d.steps.hasDraft(t) {
-			d.steps.loseToEarlyEnd(d.steps.of(t), w, at)
+			d.loseToEarlyEnd(d.steps.of(t), w, at)
 		}
 	}
 }
@@ -240,19 +249,21 @@ func (d *draftHolders) followLoss(c *WorkerLost, at moment) {
 	}
 	for _, x := range d.steps.loops {
 		if d.draftsOn(x, w) > 0 {
-			d.steps.loseToEarlyEnd(x, w, at)
+			d.loseToEarlyEnd(x, w, at)
 		}
 	}
 }
 
 // loseToEarlyEnd gives up a stretch, and names the way to give the next worker enough time.
-func (l *stepStore) loseToEarlyEnd(x *stepRecord, w *Worker, at moment) {
+func (d *draftHolders) loseToEarlyEnd(x *stepRecord, w *Worker, at moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
+	case d.isPaused(x):
+		remedy = "the queue was paused, so stop the loop before such a pause"
 	case w.Node != "":
 		remedy = `a node waits only briefly, so first use "farm node drain"`
 	case !w.waitsForStores(at.level):
 		remedy = `its release does not wait, so first use "farm worker drain"`
 	}
-	l.loseStretch(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.round, remedy), at.now)
+	d.steps.loseStretch(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.round, remedy), at.now)
 }

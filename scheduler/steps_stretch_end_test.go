@@ -204,6 +204,22 @@ func TestDrainKeepsTheLimitsOfAQueue(t *testing.T) {
 	})
 }
 
+func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
+		s.runIn(trio...)
+		s.drain("w")
+		if drafts := s.unstoredOn("w"); drafts > 0 {
+			t.Errorf("the drain waits for %d drafts", drafts)
+		}
+		s.leave("w")
+		s.do(&SetQueue{Name: DefaultQueue, Paused: new(false)})
+		s.restartWorker()
+		s.wantRepetition("the queue was paused")
+	})
+}
+
 func TestShortDrainNamesItsRemedy(t *testing.T) {
 	returnCell := func(s *stretchScene) {
 		cell := s.state.Head("c1")
