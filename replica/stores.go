@@ -30,7 +30,7 @@ func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
 func (n *Node) peerPatience() (patience time.Duration) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, w := range s.Workers() {
-			if w.Node == "" || w.Node == n.store.ID || scheduler.UnstoredDrafts(s, w) == 0 {
+			if w.Node == "" || w.Node == n.store.ID || s.UnstoredDrafts(w) == 0 {
 				continue
 			}
 			patience = max(patience, peerSignalTime)

@@ -39,7 +39,7 @@ func (h *history) mixesStretchesAndWorkers(command Command) bool {
 // changeWorkers lets workers leave on purpose and join, while loops run their rounds.
 func (h *history) changeWorkers() {
 	for _, w := range slices.Clone(h.s.Workers()) {
-		isDone := w.Drain && w.Assigned() == 0 && UnstoredDrafts(h.s, w) == 0
+		isDone := w.Drain && w.Assigned() == 0 && h.s.UnstoredDrafts(w) == 0
 		if isDone && h.uses("leave after the store", 1) {
 			h.send("", &WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Cause: "gone"})
 			h.startWorker(w.ID)

@@ -140,7 +140,7 @@ func (h *history) silenceWorker(w *Worker) bool {
 			c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef: attemptOf(t), Left: 90 * second})
 		}
 	}
-	if loops := slices.Sorted(maps.Keys(StretchesOn(h.s, w))); len(loops) > 0 && h.uses("awaited stretch", 1) {
+	if loops := slices.Sorted(maps.Keys(h.s.StretchesOn(w))); len(loops) > 0 && h.uses("awaited stretch", 1) {
 		c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef: AttemptRef{Task: loops[0]}, Left: 90 * second})
 	}
 	return h.send("", c)

@@ -76,11 +76,11 @@ func mustFinishedSpan(b []byte) finishedSpan {
 	return f
 }
 
-// loadFinishedSpan loads a finished task with waiting results.
-func (s *State) loadFinishedSpan(b []byte) error {
+// loadFinishedSpan adds a finished task to unfolded if it has waiting results.
+func loadFinishedSpan(b []byte, unfolded map[string]bool) error {
 	f, err := readFinishedSpan(b)
 	if f.results {
-		s.unfolded[f.task] = true
+		unfolded[f.task] = true
 	}
 	return err
 }

@@ -214,14 +214,14 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 
 // hurrySubtasks returns the subtasks of a report with the priority that they get. While the memory is full, several subtasks
 // start before the siblings of their parent. Otherwise a backlog of such parents would multiply before any subtask ends.
-func (s *State) hurrySubtasks(parent *TaskRecord, children []*Submit) []*Submit {
-	if len(children) < 2 || !s.memoryIsFull() || parent.Priority == math.MaxInt32 {
+func (t *TaskRecord) hurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
+	if len(children) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
 		return children
 	}
 	hurried := make([]*Submit, len(children))
 	for i, child := range children {
 		hurried[i] = new(*child)
-		hurried[i].Priority = max(child.Priority, parent.Priority+1)
+		hurried[i].Priority = max(child.Priority, t.Priority+1)
 	}
 	return hurried
 }

@@ -222,7 +222,7 @@ func Load(rec Records) (*State, error) {
 	each(checkpointPrefix, s.checkpoints.load)
 	each("s/", s.schedules.load)
 	each(deploymentPrefix, s.deployments.load)
-	each("o/", s.loadFinishedSpan)
+	each("o/", func(b []byte) error { return loadFinishedSpan(b, s.unfolded) })
 	for _, q := range []*eventQueue{&s.pending.ended, &s.pending.changed, &s.pending.cancelled, &s.pending.followed} {
 		each(q.prefix, q.load)
 	}

@@ -201,7 +201,7 @@ func (d *draftHolders) draftsOn(x *stepRecord, w *Worker) (count int) {
 // UnstoredDrafts returns the number of namespaces that a worker must still store before it can end
 // without a loss. It is 0 at the feature levels at which a drain is a loss anyway. It leaves out the
 // loops in paused queues, because whoever has paused them may resume them only after the drain.
-func UnstoredDrafts(s *State, w *Worker) (count int) {
+func (s *State) UnstoredDrafts(w *Worker) (count int) {
 	if s.Level < plannedEnds {
 		return 0
 	}

@@ -53,7 +53,7 @@ func asMachineOfLevel10(c *WorkerUp) {
 }
 
 func (s *stretchScene) unstoredOn(worker string) int {
-	return UnstoredDrafts(s.state, s.state.Worker(worker))
+	return s.state.UnstoredDrafts(s.state.Worker(worker))
 }
 
 func (s *stretchScene) wantHolders(want ...string) {

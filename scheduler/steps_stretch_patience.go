@@ -11,7 +11,7 @@ import "slices"
 
 // StretchesOn returns the loops that would lose rounds with a worker, with the log times at which their
 // stretches have begun. It returns nil at the feature levels at which the farm does not wait for them.
-func StretchesOn(s *State, w *Worker) map[string]int64 {
+func (s *State) StretchesOn(w *Worker) map[string]int64 {
 	if s.Level < awaitedStretches {
 		return nil
 	}

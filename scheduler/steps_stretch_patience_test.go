@@ -79,11 +79,11 @@ func TestNobodyWaitsForAStretchThatNeedsNoWorker(t *testing.T) {
 		s.spreadOverThree()
 		s.silence("w", true)
 		w := s.state.Worker("w")
-		if began := StretchesOn(s.state, w); len(began) != 1 || len(s.state.Awaited(w)) != 1 {
+		if began := s.state.StretchesOn(w); len(began) != 1 || len(s.state.Awaited(w)) != 1 {
 			t.Fatalf("the worker has the stretches %v, and the farm waits for %v", began, s.state.Awaited(w))
 		}
 		s.do(asFailure(s.reportIn("c1")))
-		if began := StretchesOn(s.state, w); len(began)+len(s.state.Awaited(w))+w.Assigned() > 0 {
+		if began := s.state.StretchesOn(w); len(began)+len(s.state.Awaited(w))+w.Assigned() > 0 {
 			t.Errorf("after a failure, the worker has the stretches %v, and the farm waits for %v", began, s.state.Awaited(w))
 		}
 		s.silence("w", true)

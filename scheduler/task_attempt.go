@@ -125,7 +125,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.tasks.recordPassedKey(t, children, s.moment())
 		s.retention.explainEndedSubtasks(t, c.Submits, children, s.Level)
 		replaced := s.retention.recordTies(t, c)
-		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
+		for _, child := range t.hurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
 			s.retention.freeIDOfSubtask(child, s.moment())
 			s.createTask(child, t, t.subtaskToken())
 		}

@@ -233,7 +233,7 @@ func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *schedu
 
 // awaitedStretches returns the waits for the stretches with drafts on a worker whose lease has ended. x can be nil.
 func (v *review) awaitedStretches(w *scheduler.Worker, x *Session, k *contact) (list []scheduler.AwaitedAttempt) {
-	began := scheduler.StretchesOn(v.s, w)
+	began := v.s.StretchesOn(w)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {
 		if wait, silence := v.earnedWait(w, x, k, began[loop]); wait > silence {
 			list = append(list, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: loop}, Left: int64(wait - silence)})

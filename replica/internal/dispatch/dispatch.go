@@ -218,7 +218,7 @@ func (d *Dispatcher) Attached() map[string]leases.Connection {
 func WorkerView(s *scheduler.State, w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
 	v := apiconv.Worker(w, a.Up, a.Isolation)
 	if w.Drain { // each draft needs one more attempt at least, and a client waits for the last one
-		v.Assigned = max(v.Assigned, uint32(scheduler.UnstoredDrafts(s, w)))
+		v.Assigned = max(v.Assigned, uint32(s.UnstoredDrafts(w)))
 	}
 	if a.Up {
 		v.UsedMillicpus, v.UsedMemory = a.MilliCPUs, a.Memory
