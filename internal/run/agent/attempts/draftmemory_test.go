@@ -44,7 +44,7 @@ func (m *memoryTest) send(name string, place *api.StepPlace) {
 
 // next assigns the next task of a stretch, and starts it. It returns nil if no executor gets a task.
 func (m *memoryTest) next(name string, stores bool) *Attempt {
-	m.send(name, &api.StepPlace{Stretch: uint64(name[0]), Draft: m.tasks[name], Stores: stores})
+	m.send(name, &api.StepPlace{Stretch: uint64(name[0]), Draft: m.tasks[name], Stores: stores, SurvivesDrain: true})
 	m.tasks[name]++
 	return m.startNext()
 }
@@ -179,6 +179,25 @@ func TestStoresPassThroughTheCacheInPortions(t *testing.T) {
 	m.encode(second, 5*mib)
 	if !m.namespaces["a1"].AwaitsDraft() {
 		t.Error("the first namespace has lost its process")
+	}
+}
+
+func TestDrainKeepsAStoreThatWaitsForAnother(t *testing.T) {
+	m := newMemoryTest(t)
+	m.Evict(7 * mib)
+	m.keep("a1", 5*mib)
+	m.keep("a2", 5*mib)
+	first := m.next("a1", true)
+	if m.next("a2", true) != nil {
+		t.Fatal("both stores run")
+	}
+	m.Draining = true
+	m.ReturnWaiting(time.Time{})
+	m.encode(first, 5*mib)
+	m.settle(first, 0)
+	m.ReturnWaiting(time.Time{})
+	if m.Returned > 0 || !m.HasDrafts() || m.startNext() == nil {
+		t.Errorf("the drain has returned %d attempts, or the second store does not follow", m.Returned)
 	}
 }
 
