@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"farm/internal/resources"
@@ -128,6 +129,16 @@ func TestLastWorkerStoresBeforeItLeaves(t *testing.T) {
 		s.restartWorker()
 		s.wantSuccess()
 		s.wantLosses(0, "")
+	})
+}
+
+func TestLoopWithoutAWorkerAsksForNoUpgrade(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.leave("w")
+		if got := s.state.LoopWaitsFor("l", nil); !strings.HasSuffix(got, "there is none; start a worker that fits") {
+			t.Errorf("the problem is %q", got)
+		}
 	})
 }
 

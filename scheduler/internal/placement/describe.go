@@ -186,7 +186,8 @@ func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy strin
 	for _, n := range kind {
 		allowed = cmp.Or(allowed, allowedKind(n))
 	}
-	return waiting.Lacking(slices.DeleteFunc(needs, func(n string) bool { return offered(append(kind, n)...) }), allowed)
+	named := withoutCommonLevels(needs, workers) // an upgrade helps only if some worker is too old
+	return waiting.Lacking(slices.DeleteFunc(named, func(n string) bool { return offered(append(kind, n)...) }), allowed)
 }
 
 // missingPermission describes the first of these that no worker offers for a program or a command: the kind
