@@ -29,7 +29,7 @@ func (h *history) mixesStretchesAndWorkers(command Command) bool {
 	case *WorkerUp:
 		changes = c.Worker != "h" && (c.Worker != "w0" || c.Offer.Ends != 0)
 	}
-	if stretches && h.hasChangingWorkers || changes && h.hasStretches {
+	if (stretches && h.hasChangingWorkers) || (changes && h.hasStretches) {
 		return true
 	}
 	h.hasStretches, h.hasChangingWorkers = h.hasStretches || stretches, h.hasChangingWorkers || changes
@@ -163,7 +163,7 @@ func expectStoreBeforeAnEnd(e *evidence, want view) {
 
 // expectStoreForASpareWorker lets the older level store and spread a loop. It knows only slots.
 func expectStoreForASpareWorker(e *evidence, want view) {
-	if e.command == nil || e.s.Worker("w1") == nil && e.s.Worker("w2") == nil {
+	if e.command == nil || (e.s.Worker("w1") == nil && e.s.Worker("w2") == nil) {
 		return
 	}
 	e.wantAll(want, e.replayed(func(h *history, c Command) {

@@ -264,7 +264,10 @@ func (x *stepRecord) suitsDraft(t *TaskRecord) bool {
 // take it, the stretch is lost, and the result is false.
 func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 	holder := s.workers.holder(n)
-	takesTask := holder != nil && (holder.Suits(&t.placing) || s.holders.isBound(t, s.Level) && holder.SuitsDespiteDrain(&t.placing))
+	takesTask := holder != nil && holder.Suits(&t.placing)
+	if !takesTask && s.holders.isBound(t, s.Level) { // a bound task has a holder
+		takesTask = holder.SuitsDespiteDrain(&t.placing)
+	}
 	if takesTask && s.mayReceiveInputs(holder.Owner.(*Worker), t) {
 		s.assignMore(n)
 		return true

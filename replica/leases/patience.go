@@ -222,7 +222,8 @@ func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began i
 // timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be nil.
 func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *scheduler.TaskRecord) time.Duration {
 	wait, silence := v.earnedWait(w, x, k, t.Began())
-	if wait == 0 || x != nil && x.began[t.ID] != t.Attempt {
+	hasNotBegun := x != nil && x.began[t.ID] != t.Attempt
+	if wait == 0 || hasNotBegun {
 		return 0
 	}
 	if w.ServesHandlers() {

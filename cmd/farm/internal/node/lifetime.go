@@ -195,8 +195,9 @@ type idleClock struct {
 func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
 	before := c.finished
 	c.finished = s.Succeeded + s.Failed
+	hasOpenWork := s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasDrafts)
 	switch {
-	case s.Running > 0 || c.finished != before || s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasDrafts):
+	case s.Running > 0 || c.finished != before || hasOpenWork:
 		c.idle, c.away = 0, 0
 	case s.Connected:
 		c.idle, c.away = c.idle+step, 0

@@ -16,7 +16,8 @@ func (t *Tracker) HasDrafts() bool {
 		return false
 	}
 	for _, ns := range t.namespaces {
-		if ns.hasOpenDraft() || ns.draft != nil && ns.draft.stored && len(ns.unsettled) > 0 {
+		awaitsAnswer := ns.draft != nil && ns.draft.stored && len(ns.unsettled) > 0
+		if ns.hasOpenDraft() || awaitsAnswer {
 			return true
 		}
 	}

@@ -171,7 +171,10 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true
 		}
-		mustLeave := t.Draining && !t.awaitsStores() || before.IsZero() && !t.Draining
+		mustLeave := before.IsZero()
+		if t.Draining {
+			mustLeave = !t.awaitsStores()
+		}
 		if ns.canStart() && ns.queue[0].draft > 0 && !mustLeave {
 			return true
 		}
