@@ -145,6 +145,9 @@ func (d *draftHolders) followCandidate(t *TaskRecord, level uint64) {
 
 // takeBound empties the list, and returns the bound candidates in the order that they have after Load.
 func (d *draftHolders) takeBound(level uint64) []*TaskRecord {
+	if len(d.bound) == 0 && !d.workers.mayBind { // every command asks
+		return nil
+	}
 	list := d.bound
 	if d.workers.mayBind {
 		list = d.firstTasks()

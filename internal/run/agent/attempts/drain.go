@@ -15,7 +15,8 @@ func (t *Tracker) HasDrafts() bool {
 	if !t.draftsSurviveDrain {
 		return false
 	}
-	for _, ns := range t.namespaces {
+	for e := t.drafts.members.Front(); e != nil; e = e.Next() { // each tick asks, and the cache can be large
+		ns := e.Value.(*CachedNamespace)
 		awaitsAnswer := ns.draft != nil && ns.draft.stored && len(ns.unsettled) > 0
 		if ns.hasOpenDraft() || awaitsAnswer {
 			return true
