@@ -19,32 +19,39 @@ import (
 // maxShortage is the greatest length of api.Complete.Shortage in the log, in bytes.
 const maxShortage = 300
 
-// prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
-// a report that the farm cannot take into a failure.
-func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
-	if c.Condition != nil && (x.HasHandlers() || x.d.store.Level() < scheduler.Conditions) {
+// fitToLevel returns a report without the parts that older nodes could not read, or a failure if it needs them.
+func (x *session) fitToLevel(c *api.Complete) *api.Complete {
+	level := x.d.store.Level()
+	if c.Condition != nil && (x.HasHandlers() || level < scheduler.Conditions) {
 		c.Condition = nil
 	}
-	if c.Until != 0 && x.d.store.Level() < scheduler.WaitingHandlers { // older nodes could not read the command
+	if c.Until != 0 && level < scheduler.WaitingHandlers {
 		c.Until = 0
 	}
-	c.VotesToStop = c.VotesToStop && feature.RecordedSteps.In(x.d.store.Level()) // older nodes could not read the command
-	if !x.d.recordsUsage.Load() {                                                // older nodes could not read the command
+	c.VotesToStop = c.VotesToStop && feature.RecordedSteps.In(level)
+	if !x.d.recordsUsage.Load() {
 		c.Usage = nil
 	}
-	if c.Outcome.GetLeft() != nil && x.d.store.Level() < scheduler.NamedFiles { // older nodes could not read the command
+	if c.Outcome.GetLeft() != nil && level < scheduler.NamedFiles {
 		c.Outcome.Left = nil
 	}
-	if c.Files != nil && x.d.store.Level() < scheduler.StatedKinds { // older nodes could not read the command
+	if c.Files != nil && level < scheduler.StatedKinds {
 		c = leases.FailedReport(c, "invalid", errors.New("a task of this kind cannot have output files"))
 	}
-	if c.Removes && x.d.store.Level() < scheduler.Deployments { // older nodes could not read the command
+	if c.Removes && level < scheduler.Deployments {
 		c = leases.FailedReport(c, "invalid", feature.Deployments.Refusal())
 	}
-	if c.Shortage != "" && !feature.DraftShortages.In(x.d.store.Level()) { // older nodes could not read the command
+	if c.Shortage != "" && !feature.DraftShortages.In(level) {
 		c.Shortage = ""
 	}
 	c.Shortage = text.Clip(c.Shortage, maxShortage)
+	return c
+}
+
+// prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
+// a report that the farm cannot take into a failure.
+func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
+	c = x.fitToLevel(c)
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
 	x.d.adviseStoreEvery(c)
