@@ -101,7 +101,7 @@ func TestOwnerOfTheFarmWaitsForTheStoreWithoutALimit(t *testing.T) {
 			ctx, cancel := context.WithTimeout(awaited.UntilStored(t.Context()), time.Second)
 			defer cancel()
 			o := StepOptions{Rounds: 99, StoreEvery: time.Minute, Cancel: true}
-			if end == context.Canceled {
+			if errors.Is(end, context.Canceled) {
 				o.Watch = func(*Loop) { cancel() }
 			}
 			report, err := c.View("a").Step(ctx, Task{ID: "heat", Source: "1"}, o)
