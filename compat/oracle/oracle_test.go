@@ -112,6 +112,9 @@ func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, a
 	}
 	compare := func(old, other *version) []difference {
 		s := scripts[old]
+		if isRelease := other.level > 0; isRelease && other.level < s.Since { // it lacks the feature, so it cannot disagree
+			return nil
+		}
 		return compareRecords(s, run(s, old, old), run(s, other, old))
 	}
 	found := map[string][]difference{}
