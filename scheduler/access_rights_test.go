@@ -17,7 +17,7 @@ import (
 // securedState applies commands as a replica does that restarts after each of them.
 type securedState struct {
 	state *State
-	t     *testing.T
+	t     testing.TB
 	admin string
 }
 
@@ -29,7 +29,7 @@ var (
 	allNames      = []string{"*"}
 )
 
-func newSecuredState(t *testing.T) *securedState {
+func newSecuredState(t testing.TB) *securedState {
 	s := &securedState{mustLoad(plainRecords{}), t, TokenID(FirstToken, testKey(FirstToken))}
 	s.state.Advance(second)
 	s.want(OK, "", &FoundCluster{"c"})

@@ -48,7 +48,7 @@ func (s *State) setSide(t *TaskRecord, side placement.Side) {
 	}
 	w := s.workers.get(t.Worker)
 	isBooked := w != nil && w.has(t) // a task that is ending is still Running
-	s.placement.SetShare(&t.placing, t.shareIn(side), isBooked)
+	s.placement.SetTurns(&t.placing, t.turnsIn(side, s.jobs.open[t.Job], s.steps.of(t), s.Level), isBooked)
 }
 
 // countAwaited adds by to the awaited calls of the line, if the task is such a call.
@@ -88,9 +88,11 @@ func (s *State) updatePulled(n *NamespaceRecord) {
 	}
 }
 
-// updateSide must follow the end of a caller's wait, and a change of a live call's deployment or demand.
+// updateSide derives the shares of a live task again. It must follow the end of a caller's wait, and
+// a change of the task's deployment, demand, token or loop.
 func (s *State) updateSide(t *TaskRecord) {
-	if s.Level < servedCallers || !t.callsMethod() {
+	hasShares := s.Level >= commonTurns || (s.Level >= servedCallers && t.callsMethod())
+	if !hasShares {
 		return
 	}
 	n := s.namespaces.get(t.Namespace)
@@ -107,9 +109,9 @@ func (s *State) updateSide(t *TaskRecord) {
 	s.updatePulled(n)
 }
 
-// beginSides gives the live calls their sides when the farm has reached the level servedCallers.
+// beginSides derives the shares of the live tasks again, when the farm has reached a level that changes them.
 func (s *State) beginSides() {
-	for _, t := range s.live.where((*TaskRecord).callsMethod) {
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return s.Level >= commonTurns || t.callsMethod() }) {
 		s.updateSide(t)
 	}
 }

@@ -33,13 +33,19 @@ func StepOf(t *TaskRecord) string {
 	return t.link().id
 }
 
+// IsLimited reports whether the queue, key or job of a live task has a limit, even if it is not reached.
+func IsLimited(t *TaskRecord) bool { return t.placing.Joined() && t.placing.Limited() }
+
+// IsPlacedBefore reports whether a task waits ahead of another one with its priority.
+func IsPlacedBefore(t, other *TaskRecord) bool { return t.place().Before(other.place()) }
+
 // MemoryForSmallPortions is the greatest limit with which each portion has one task.
 const MemoryForSmallPortions = portionPart * (taskMemory - 1)
 
 // CheckInvariants compares all redundant data of a state.
 func CheckInvariants(s *State) error {
 	checks := []func(*State) error{checkLive, checkLines, checkSchedules, checkJobs, checkParkedCounts,
-		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed}
+		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed, checkShares}
 	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkClaims, checkBlocked, checkReady, checkDue, checkOrdered)
 	}

@@ -125,11 +125,8 @@ func (e *evidence) wantLine(want view, namespace string, line []*sighting) {
 	}
 }
 
-// wantStarts expects that the slots which the event has filled go to the first of the tasks that could
-// start. It knows no turns, limits or resources.
-func (e *evidence) wantStarts(want view, order func(a, b *TaskRecord) int) {
-	var slots []string
-	var candidates []*TaskRecord
+// starts returns the slots that the event has filled, and the tasks that could have had them.
+func (e *evidence) starts() (slots []string, candidates []*TaskRecord) {
 	for _, t := range e.live() {
 		hasStarted := slices.ContainsFunc(e.effects, func(x Effect) bool { return x.Kind == Assigned && x.Task == t })
 		isFirstInLine := t.Namespace == "" || e.s.Head(t.Namespace) == t
@@ -140,6 +137,13 @@ func (e *evidence) wantStarts(want view, order func(a, b *TaskRecord) int) {
 			candidates = append(candidates, t)
 		}
 	}
+	return slots, candidates
+}
+
+// wantStarts expects that the slots which the event has filled go to the first of the tasks that could
+// start. It knows no turns, limits or resources.
+func (e *evidence) wantStarts(want view, order func(a, b *TaskRecord) int) {
+	slots, candidates := e.starts()
 	slices.SortFunc(candidates, order)
 	for i, t := range candidates {
 		want[factOf(taskState, t)] = Queued.String()

@@ -17,6 +17,7 @@ func TestGeneratedHistoriesFindKnownFaults(t *testing.T) {
 		{"an undo deletes the message of a sender outside its group", &stepSubject, lostMessage, "undo a step"},
 		{"a resumption replaces the resources of a message", &loopSubject, overbooked, "resumption"},
 		{"yielded inputs outrank other users", &turnSubject, missedTurn, "yield"},
+		{"a map stops the single tasks of other users", &turnSubject, starved, "map of a colleague"},
 		{"yielded inputs run behind later ones", &turnSubject, inputsOutOfOrder, "yield"},
 		{"a loop stands still after a withheld request has expired", &loopSubject, unseenStandstill, "relative deadline"},
 		{"a removal deletes the failed batch of a job", &jobSubject, lostFailure, "remove"},

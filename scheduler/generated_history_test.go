@@ -74,7 +74,7 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}}
+	return []promise{newMail(), newInputOrder(), newTurns(), &commonTurns{}, bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}}
 }
 
 type faultKind string

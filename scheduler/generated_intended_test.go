@@ -1,6 +1,9 @@
 package scheduler_test
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // levelPair is a level and the one before it.
 type levelPair struct {
@@ -11,6 +14,23 @@ type levelPair struct {
 	// avoided has the features and situations that occur only in the histories of the rows. Among all
 	// other features, they would end too many histories, or have consequences that no row can compute.
 	avoided []string
+	// avoidedInTurn has the ways to avoid a situation that needs several features. Each mixed history
+	// lacks the features of one way. The first way must suit every subject.
+	avoidedInTurn [][]string
+}
+
+// mixedPlan returns the plan of a history with all features that the pair does not avoid.
+func (pair *levelPair) mixedPlan(seed uint64) *plan {
+	p := newPlan(seed).without(pair.avoided...)
+	if len(pair.avoidedInTurn) == 0 {
+		return p
+	}
+	way := pair.avoidedInTurn[seed%uint64(len(pair.avoidedInTurn))]
+	isOfSubject := func(feature string) bool { return slices.Contains(p.subject.features, feature) }
+	if slices.ContainsFunc(way, isOfSubject) {
+		way = pair.avoidedInTurn[0]
+	}
+	return p.without(way...)
 }
 
 // intendedDifference is a change that a level makes on purpose.

@@ -13,6 +13,14 @@ var level11 = levelPair{
 	newer:       11,
 	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers},
 	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch"},
+	// No turn may change anything if slots are plenty, if all work has one owner, or among single tasks.
+	// Turns still reorder the starts of one command. A line then gets other tasks in advance if one of
+	// these starts asks for resources.
+	avoidedInTurn: [][]string{
+		{"scarce workers", "resources"},
+		{"loop", "run rounds", "secured farm"},
+		{"loop", "run rounds", "map", "map of a colleague", "add a task to a job"},
+	},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
 		ordinaryUse: "TestJobKeepsItsRemovedFailure",
@@ -53,6 +61,16 @@ var level11 = levelPair{
 		ordinaryUse: "TestWorkerThatCannotHelpCausesNoStore",
 		needs:       "loop, run rounds, store now and then, join a worker, scarce workers, " + changingWorkers,
 		expect:      expectStoreForASpareWorker,
+	}, {
+		reason:      "tasks outside jobs take turns with the jobs of other tokens",
+		ordinaryUse: "TestEverybodyGetsATurn",
+		needs:       "secured farm, map, map of a colleague, batches, submit, private task, step, priority, scarce workers",
+		expect:      expectTurnsOfSingles,
+	}, {
+		reason:      "a loop that has begun takes turns with all other work",
+		ordinaryUse: "TestEverybodyGetsATurn",
+		needs:       "secured farm, loop, second loop, message, map, batches, submit, private task, priority, scarce workers",
+		expect:      expectTurnsOfLoops,
 	}},
 }
 

@@ -219,7 +219,7 @@ func (pair *levelPair) checkMixedHistories(t *testing.T) {
 	const ofGate = 60 // only these fixed seeds count, so that no other seed fails by chance
 	var stops []string
 	for seed := range seeds.Range(ofGate, 250) {
-		c := pair.check(t, newPlan(seed).without(pair.avoided...))
+		c := pair.check(t, pair.mixedPlan(seed))
 		if seed < ofGate && !c.isComplete {
 			stops = append(stops, c.differences[len(c.differences)-1].reason)
 		}

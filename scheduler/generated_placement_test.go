@@ -127,6 +127,8 @@ func (u *turns) followTasks(h *history) {
 	running, waiting := map[AttemptRef][]string{}, map[uint64]int{}
 	for _, t := range h.live() {
 		switch parties := partiesOf(h, t); {
+		case t.State == Running && t.Job == "" && h.s.Level >= levelOfCommonTurns: // it counts for its token too
+			running[attemptOf(t)] = append(parties, partyOf(h, t).owner)
 		case parties == nil:
 		case t.State == Running:
 			running[attemptOf(t)] = append(parties, shareOf(h, t))
@@ -184,7 +186,7 @@ func (u *turns) areRivals(h *history, started, t *TaskRecord) bool {
 	isAlike := (t.Job == "") == (started.Job == "") && u.priorityOf(t) == u.priorityOf(started)
 	hasSameWorkers := optionsOf(t).Queue == optionsOf(started).Queue && slices.Equal(t.Needs(), started.Needs())
 	isFree := !h.s.WaitReasons().Of(t).Limited && (t.Job == "" || !u.troubled[t.Job])
-	return isAlike && hasSameWorkers && isFree && h.s.Worker(started.Worker).By == ""
+	return isAlike && hasSameWorkers && isFree && !followsSingleTask(h, t) && h.s.Worker(started.Worker).By == ""
 }
 
 func (u *turns) checkStart(h *history, started *TaskRecord) {

@@ -12,6 +12,7 @@ type sightings struct {
 	tasks map[string]*sighting // the newest task with each stable ID
 	steps map[string]*stepLife
 	heirs map[string]string // by the token whose work they have received
+	turns pastTurns
 }
 
 // sighting is a task with its past.
@@ -50,7 +51,8 @@ const (
 )
 
 func newSightings() *sightings {
-	return &sightings{tasks: map[string]*sighting{}, steps: map[string]*stepLife{}, heirs: map[string]string{}}
+	return &sightings{tasks: map[string]*sighting{}, steps: map[string]*stepLife{}, heirs: map[string]string{},
+		turns: pastTurns{ended: map[string]waitBegin{}}}
 }
 
 // of returns the past of a task that has been seen.
@@ -72,6 +74,7 @@ func (s *sightings) follow(h *history, e *event) {
 		}
 	}
 	s.noteTasks(h, slices.Concat(ended, h.live()))
+	s.turns.follow(h)
 	if e.result.Code == OK {
 		s.followCommand(h, e.command)
 	}

@@ -78,7 +78,17 @@ func (a *attempt) lacksMemory() {
 }
 
 // storeMark names the variable that each member sets in the store of a stretch.
-func storeMark(stretch uint64) string { return fmt.Sprint("v/stretch", stretch) }
+func storeMark(stretch uint64) string { return fmt.Sprint(storeMarkPrefix, stretch) }
+
+const storeMarkPrefix = "v/stretch"
+
+// stableKey removes the number of the stretch from a storeMark, because it depends on all earlier tasks and turns.
+func stableKey(key string) string {
+	if strings.HasPrefix(key, storeMarkPrefix) {
+		return storeMarkPrefix
+	}
+	return key
+}
 
 // keepDraft removes the changes from a report, because the worker keeps them as a draft.
 func (a *attempt) keepDraft() {

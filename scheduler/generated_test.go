@@ -23,6 +23,7 @@ import (
 //	options                    what a submission can ask for
 //	workers, reports           what workers and the code on them do
 //	messages, placement        the promises that hold at all times
+//	turns                      the promises that nobody starves, and that turns keep the other orders
 //	ending                     the promise that all work finishes, or is a problem
 //	levels, view               the comparison of two adjacent levels
 //	intended, level10, …       the form of an intended difference, and those of each level

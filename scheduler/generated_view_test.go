@@ -82,7 +82,9 @@ func (h *history) view() view {
 		}
 	}
 	for _, name := range allNamespaces {
-		h.s.Items(name, 0, func(key string, value []byte, _ uint64) { v[fact{content, name}] += key + "=" + string(value) + " " })
+		h.s.Items(name, 0, func(key string, value []byte, _ uint64) {
+			v[fact{content, name}] += stableKey(key) + "=" + string(value) + " "
+		})
 	}
 	for _, id := range jobIDs {
 		if j := h.s.Job(id); j != nil {

@@ -9,28 +9,47 @@ import (
 
 	"farm/internal/dev/seeds"
 	"farm/internal/resources"
+	"farm/internal/work/kinds"
 )
 
 // lab is a farm with several users, whose tasks end in the order of their start.
 type lab struct {
 	state   *State
-	t       *testing.T
+	t       testing.TB
+	took    int64 // duration of each attempt
 	tokens  map[string]string
 	running []string
 }
 
-func newLab(t *testing.T, level uint64, slots uint32) *lab {
+func newLab(t testing.TB, level uint64, slots uint32) *lab {
 	s := newSecuredState(t)
 	l := &lab{t: t, tokens: map[string]string{}}
 	for _, name := range []string{"a", "b", "c"} {
 		l.tokens[name] = s.create(adminGrant(name, Fingerprint{}), 0)
 	}
 	l.state = s.state
-	l.state.Level = level
-	l.do(&WorkerUp{Worker: "w", Incarnation: 1, Slots: slots, Offer: Offer{Amounts: resources.Amounts{CPUs: slots}}})
+	l.begin(level, slots)
+	return l
+}
+
+func (l *lab) begin(level uint64, slots uint32) {
+	l.state.Level, l.took = level, 100*second
+	l.state = mustLoad(l.state.settled())
+	offer := Offer{Amounts: resources.Amounts{CPUs: slots, Counted: map[string]uint32{"licence": slots}}}
+	has := append(slices.Clone(runsEverything), kinds.LevelCapability(recordedSteps))
+	slices.Sort(has)
+	l.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 1, Slots: slots, Offer: offer, Has: slices.Compact(has)})
 	l.do(&Submit{ID: "slow", Kind: Run}) // afterwards the worker gets no tasks in advance
 	l.finish(1)
-	return l
+}
+
+func (l *lab) wantNoStoredTurn() {
+	l.t.Helper()
+	for key := range l.state.settled() {
+		if strings.HasPrefix(key, sharePrefix) {
+			l.t.Error("a turn is still stored")
+		}
+	}
 }
 
 // do applies a command to the state, and to a copy that has just been loaded. Both must start the same tasks.
@@ -55,9 +74,9 @@ func (l *lab) do(c Command) {
 func (l *lab) submit(job string, n int, o TaskOptions) {
 	l.t.Helper()
 	token := l.tokens[job[:1]]
-	l.do(&As{token, &OpenJob{ID: job}})
+	l.do(WithToken(token, &OpenJob{ID: job}))
 	for i := range n {
-		l.do(&As{token, &Submit{ID: fmt.Sprint(job, ".", i), Job: job, Kind: Run, Options: &o}})
+		l.do(WithToken(token, &Submit{ID: fmt.Sprint(job, ".", i), Job: job, Kind: Run, Options: &o}))
 	}
 }
 
@@ -67,7 +86,7 @@ func (l *lab) finish(n int) (users string) {
 	for ; n > 0 && len(l.running) > 0; n-- {
 		x := l.state.Task(takeFirst(&l.running))
 		users += x.ID[:1]
-		l.do(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success, Duration: 100 * second})
+		l.do(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Epoch: x.Epoch, Status: Success, Duration: l.took})
 	}
 	return users
 }
@@ -95,11 +114,7 @@ func TestJobsOfTokensTakeTurns(t *testing.T) {
 		if got := l.finish(100); got != c.want {
 			t.Errorf("%s: the order is %s, want %s", c.name, got, c.want)
 		}
-		for key := range l.state.settled() {
-			if strings.HasPrefix(key, sharePrefix) {
-				t.Errorf("%s: a turn is still stored", c.name)
-			}
-		}
+		l.wantNoStoredTurn()
 	}
 }
 
@@ -157,7 +172,7 @@ func TestLargeRequirementGetsItsTurn(t *testing.T) {
 func TestTurnsInRandomHistories(t *testing.T) {
 	for seed := range seeds.Range(10, 200) {
 		rnd := rand.New(rand.NewPCG(seed, 4))
-		l := newLab(t, 3+seed%2, 1+rnd.Uint32N(4))
+		l := newLab(t, []uint64{3, fairTokens, commonTurns}[seed%3], 1+rnd.Uint32N(4))
 		for i := range 8 {
 			o := cpus(1 + rnd.Uint32N(l.state.Worker("w").Slots))
 			if rnd.IntN(2) == 0 {
@@ -169,6 +184,7 @@ func TestTurnsInRandomHistories(t *testing.T) {
 			if l.state.Level >= JobLimits && rnd.IntN(3) == 0 {
 				l.do(&LimitJob{job, 1})
 			}
+			l.singles(strings.ToUpper(job)+"s", rnd.IntN(3), o)
 			if i == 3 && l.state.Level < fairTokens {
 				l.do(&RaiseLevel{fairTokens})
 			}

@@ -429,6 +429,8 @@ const (
 	spreadStretches = 11
 	// awaitedStretches is the level from which the farm waits for the drafts of a silent worker. See steps_stretch_patience.go.
 	awaitedStretches = 11
+	// commonTurns is the level from which loops and the tasks outside jobs take turns too. See job_turn.go.
+	commonTurns = 11
 )
 
 // RaiseLevel raises the feature level.
@@ -464,7 +466,8 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if before < fairTokens && s.Level >= fairTokens {
 		s.beginTurns()
 	}
-	if (before < servedCallers && s.Level >= servedCallers) || (before < revisedShares && s.Level >= revisedShares) {
+	reaches := func(level uint64) bool { return before < level && s.Level >= level }
+	if reaches(servedCallers) || reaches(revisedShares) || reaches(commonTurns) {
 		s.beginSides()
 	}
 	if before < ownStocks && s.Level >= ownStocks {

@@ -66,6 +66,9 @@ func (s *State) releaseMessagesOf(x *stepRecord) {
 		s.entry.spend(stepping, t)
 		s.steps.count(t, -1)
 		t.Options.step = nil
+		if s.Level >= commonTurns { // it no longer takes the turns of a loop
+			s.updateSide(t)
+		}
 		s.touch(t)
 		x.kept++
 	}

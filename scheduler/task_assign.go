@@ -42,8 +42,8 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	d := s.jobs.limitsOf(t, s.Level)
 	d.Needs, d.Avoid = s.access.tokens.needsOf(t), s.health.avoided(t)
 	d.Pool = t.deployedPool()
-	if side := t.ownSide(s.Level); side != 0 {
-		d.Share = t.shareIn(side)
+	if side := t.ownSide(s.Level); side != 0 || s.Level >= commonTurns {
+		d.Turns = t.turnsIn(side, s.jobs.open[t.Job], s.steps.of(t), s.Level)
 	}
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
@@ -52,7 +52,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 // limitsOf returns the part of a task's demand for which its attempts are booked.
 func (l *jobTable) limitsOf(t *TaskRecord, level uint64) placement.Demand {
 	j := l.open[t.Job]
-	d := placement.Demand{JobLimit: j.limitOf(t), Share: j.shareOf(t, level)}
+	d := placement.Demand{JobLimit: j.limitOf(t), Turns: j.turnsOf(t, level)}
 	if o := t.Options; o != nil {
 		d.Queue, d.Key, d.Requirement = o.Queue, o.Key, t.requirement()
 	}
@@ -188,7 +188,7 @@ func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 
 // assignMore assigns more tasks of a namespace to its holder. It stops at the limit for tasks
 // in advance, and at a task that has limits, needs no worker, or needs another one. It also
-// stops if another side has the next turn, see deployment_turns.go.
+// stops if another side or owner has the next turn, see deployment_turns.go and job_turn.go.
 func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.workers.get(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.aheadFor(n.tasks[0]) && n.tasks[n.running].Kind == Run {

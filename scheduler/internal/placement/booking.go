@@ -23,9 +23,7 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	if j := b.Task.bucket.subqueue.job; j != nil {
 		count(&j.limiter)
 	}
-	if s := b.Task.bucket.subqueue.share; s != nil {
-		s.running++
-	}
+	b.Task.shares().countRunning(1)
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
@@ -44,7 +42,7 @@ func (p *Placement) Release(b Booking, served uint64) {
 	if j := b.Task.bucket.subqueue.job; j != nil {
 		p.endAttempt(&j.limiter)
 	}
-	p.releaseShare(b.Task, served)
+	p.releaseShares(b.Task, served)
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() {
 			p.endAttempt(&k.limiter)

@@ -12,7 +12,7 @@ type subqueue struct {
 	needs       *needsSet
 	requirement *requirement // nil: none
 	job         *job         // nil: no limit of a job applies
-	share       *share       // nil: its tasks take no turns with other owners
+	share       shares       // for which its tasks take turns
 	bucketCount int          // number of its buckets
 	skipped     bool         // see Skip
 	ready       heap.Heap[*bucket]
@@ -44,7 +44,7 @@ type subqueueKey struct {
 	needs       *needsSet
 	requirement *requirement
 	job         *job
-	share       *share
+	share       shares
 }
 
 func (sub *subqueue) key() subqueueKey {
@@ -106,9 +106,7 @@ func (p *Placement) openBucket(at subqueueKey, k *key) *bucket {
 		if at.job != nil {
 			at.job.subqueues = append(at.job.subqueues, sub)
 		}
-		if at.share != nil {
-			p.joinShare(sub)
-		}
+		p.joinShares(sub)
 		if r != nil {
 			r.subqueues++
 			p.findServer(sub)
@@ -145,9 +143,7 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 		if sub.job != nil {
 			p.leaveJob(sub)
 		}
-		if sub.share != nil {
-			p.leaveShare(sub)
-		}
+		p.leaveShares(sub)
 		if r := sub.requirement; r != nil {
 			heap.Remove(&p.expiries, byEnd{sub})
 			r.subqueues--

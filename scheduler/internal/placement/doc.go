@@ -28,8 +28,8 @@
 //
 // Each heap is ordered by its best candidate, so the best one that can start is at the top. A
 // part of the tree that cannot start leaves its heap, and costs the others nothing. turn.go
-// describes how the keys of a queue take turns, owner.go how the jobs of different owners do, and
-// side.go how calls take turns with timers and messages.
+// describes how the keys of a queue take turns, owner.go how tokens and loops do, and
+// side.go how calls take turns with timers and messages. share.go counts the turns of the last two.
 //
 // # Requirements
 //

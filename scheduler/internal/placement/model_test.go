@@ -167,7 +167,7 @@ func (m *model) byTurn(a, b *modelTask) int {
 // owners returns the owners that have tasks.
 func (m *model) owners() (list []string) {
 	for _, t := range m.tasks {
-		if o := t.Share.Owner; o != "" && !slices.Contains(list, o) {
+		if o := t.Turns.OfOwner.Owner; o != "" && !slices.Contains(list, o) {
 			list = append(list, o)
 		}
 	}
@@ -175,20 +175,22 @@ func (m *model) owners() (list []string) {
 }
 
 func (m *model) byShare(a, b *modelTask) int {
-	running := func(s Share) int { return len(m.where(func(t *modelTask) bool { return t.Share == s && t.booked() })) }
-	return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(running(a.Share), running(b.Share)),
-		cmp.Compare(max(m.served[a.Share], a.order), max(m.served[b.Share], b.order)), cmp.Compare(a.order, b.order))
+	running := func(s Share) int {
+		return len(m.where(func(t *modelTask) bool { return t.Turns.OfOwner == s && t.booked() }))
+	}
+	return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(running(a.Turns.OfOwner), running(b.Turns.OfOwner)),
+		cmp.Compare(max(m.served[a.Turns.OfOwner], a.order), max(m.served[b.Turns.OfOwner], b.order)), cmp.Compare(a.order, b.order))
 }
 
 // next is nextAmong for all tasks, with the turns of owners.
 func (m *model) next(fair, exact bool) []*modelTask {
 	list := m.nextAmong(always, fair, exact)
-	if len(list) == 0 || list[0].Share.Owner == "" || len(m.owners()) == 1 {
+	if len(list) == 0 || list[0].Turns.OfOwner.Owner == "" || len(m.owners()) == 1 {
 		return list
 	}
 	list = nil
 	for _, o := range m.owners() {
-		list = append(list, m.nextAmong(func(t *modelTask) bool { return t.Share.Owner == o }, fair, exact)...)
+		list = append(list, m.nextAmong(func(t *modelTask) bool { return t.Turns.OfOwner.Owner == o }, fair, exact)...)
 	}
 	return []*modelTask{slices.MinFunc(list, m.byShare)}
 }
@@ -251,7 +253,7 @@ func always(*modelTask) bool { return true }
 // forgetKeys removes the keys without tasks whose rates no longer matter, and the shares without tasks.
 func (m *model) forgetKeys() {
 	maps.DeleteFunc(m.served, func(s Share, _ uint64) bool {
-		return len(m.where(func(t *modelTask) bool { return t.Share == s })) == 0
+		return len(m.where(func(t *modelTask) bool { return t.Turns.OfOwner == s })) == 0
 	})
 	for name, k := range m.keys {
 		if m.count(name, always) == 0 && k.Next <= m.now {

@@ -1,159 +1,145 @@
 package placement
 
-// The jobs of different owners take turns. If the candidate that would be next has an owner, Next compares the next candidates of
-// all owners that have one with the same priority. It returns the one whose share has the fewest running attempts, and among equals
-// the one whose share has waited longest. Candidates without an owner start as if there were no turns, and those of one owner keep
-// their order, with the turns of keys. The turn also decides who may reserve a worker.
+import (
+	"cmp"
+	"slices"
+)
+
+// Different owners take turns. An owner is a token, or a loop that has begun. Next asks each owner
+// for the candidate that would be next if that owner were alone, at the highest priority that can
+// start. It returns the candidate whose share has the turn (share.go). The turn also decides who may
+// reserve a worker. Candidates without an owner start as if there were no turns.
 //
-// Only present attempts count, so nobody collects credit or debt. They count separately for each share, because work
-// on some workers or in one queue must not cost an owner its turn in another place.
+// Users rely on two further orders, so an owner misses a turn that would break either:
 //
-// Turns have no heaps. With several owners, each decision examines their subqueues.
+//   - Single tasks keep their order among themselves, whoever owns them. Suppose that Ann has a job
+//     and then a single task, and Bob submits a single task. Bob's task waits for Ann's task, which
+//     waits for her job.
+//   - A candidate passes no earlier one with the same key, limited queue or counted resource.
+//
+// Jobs are exempt from these orders among each other. If a job is first in the order of submission,
+// the jobs of all owners take turns, also under one limit. In the example, Bob's job would run
+// beside Ann's job, although his single task still waits.
+//
+// Turns have no heaps. With several owners, each decision examines their subqueues, but no task
+// behind the first one of a bucket.
 
-// Share names the tasks of an owner or a side that compete for the same workers and limits. The
-// zero value takes no turns.
-type Share struct {
-	Owner   string
-	Queue   string
-	Needs   string // the same for equal needs
-	Counted bool   // the tasks ask for counted resources
+// Role says with whom the task of an owner takes turns.
+type Role uint8
 
-	Side Side   // instead of Owner, see side.go
-	Pool string // name of the slots of a side's tasks
-}
-
-// ShareRecord is the durable part of a share. A share has none while Served is 0.
-type ShareRecord struct {
-	Share
-	Served uint64 // see Release
-}
-
-// share has the live tasks with the same Share.
-type share struct {
-	ShareRecord
-	owner     *owner
-	subqueues int
-	running   int // booked attempts
-
-	dirty, stored bool
-}
+// The roles.
+const (
+	OfJob  Role = iota // with all other owners
+	Single             // with the jobs and loops of other owners
+	OfLoop             // with all other owners
+)
 
 // owner has the subqueues of all shares with the same owner.
 type owner struct{ subqueues []*subqueue }
 
-// openShare returns a share, and creates it if necessary. It returns nil for the zero value.
-func (p *Placement) openShare(name Share) *share {
-	if name.Owner == "" && name.Side == 0 {
-		return nil
-	}
-	s := p.shares[name]
-	if s == nil {
-		s = &share{ShareRecord: ShareRecord{Share: name}}
-		p.shares[name] = s
-	}
-	return s
+// hasRivalOwner reports whether a task has an owner, and at least two owners take turns.
+func (p *Placement) hasRivalOwner(t *Task) bool {
+	return t.shares().ofOwner != nil && len(p.owners) > 1 && p.ofJobsAndLoops > 0
 }
 
-// openOwner returns the owner or the side of a share, and creates it if necessary.
-func (p *Placement) openOwner(name Share) *owner {
-	if name.Side != 0 {
-		return &p.sides[name.Side].owner
+// nextOfOwners returns the candidate of the owner whose turn it is. Without owners, first would be next.
+func (p *Placement) nextOfOwners(first *Task, fair bool) *Task {
+	single := first
+	if first.shares().role != Single {
+		single = p.nextSingle(first.priority, fair)
 	}
-	if p.owners[name.Owner] == nil {
-		p.owners[name.Owner] = &owner{}
-	}
-	return p.owners[name.Owner]
-}
-
-// joinShare adds a new subqueue to its share.
-func (p *Placement) joinShare(sub *subqueue) {
-	s := sub.share
-	s.owner = p.openOwner(s.Share)
-	s.owner.subqueues = append(s.owner.subqueues, sub)
-	s.subqueues++
-}
-
-// leaveShare is the opposite of joinShare. It removes a share or owner that has no other subqueue.
-func (p *Placement) leaveShare(sub *subqueue) {
-	s := sub.share
-	s.owner.subqueues = without(s.owner.subqueues, sub)
-	if len(s.owner.subqueues) == 0 {
-		delete(p.owners, s.Owner)
-	}
-	s.subqueues--
-	if s.subqueues > 0 {
-		return
-	}
-	delete(p.shares, s.Share)
-	if s.stored {
-		p.store.DeleteShare(s.Share)
-	}
-}
-
-// SetShare replaces the share of a task that has joined. It stays a candidate or booked if it was.
-func (p *Placement) SetShare(t *Task, name Share, booked bool) {
-	at := t.bucket.subqueue.key()
-	from, to := at.share, p.openShare(name)
-	if from == to {
-		return
-	}
-	if booked && from != nil {
-		from.running--
-	}
-	if booked && to != nil {
-		to.running++
-	}
-	at.share = to
-	p.move(t, p.openBucket(at, t.bucket.key))
-}
-
-// TakesTurns reports whether a task that has joined has an owner, and another owner has live tasks too.
-// For a task with a side, it reports whether another side has candidates.
-func (p *Placement) TakesTurns(t *Task) bool {
-	if t.Side() != 0 {
-		return p.hasRival(t)
-	}
-	return len(p.owners) > 1 && t.bucket.subqueue.share != nil
-}
-
-// releaseShare counts the end of an attempt. served is as in Release.
-func (p *Placement) releaseShare(t *Task, served uint64) {
-	s := t.bucket.subqueue.share
-	if s == nil {
-		return
-	}
-	s.running--
-	if served == 0 || !p.TakesTurns(t) {
-		return
-	}
-	s.Served = served
-	if !s.dirty {
-		s.dirty = true
-		p.dirtyShares = append(p.dirtyShares, s)
-	}
-}
-
-// nextOfOwners returns the candidate of the owner whose turn it is. An owner must have one with the priority that can act.
-func (p *Placement) nextOfOwners(priority int32, fair bool) *Task {
 	var best *Task
 	for _, o := range p.owners { // only maxima
-		if t := p.nextOf(o, priority, fair, p.isOpen); t != nil && (best == nil || t.turnBefore(best)) {
+		t := p.offerOf(o, first, single, fair)
+		if t != nil && (best == nil || t.shares().ofOwner.turnBefore(t, best.shares().ofOwner, best)) {
 			best = t
 		}
 	}
-	return best
+	return cmp.Or(best, first)
 }
 
-// turnBefore compares the turns of the shares of two candidates.
-func (t *Task) turnBefore(o *Task) bool {
-	mine, other := t.bucket.subqueue.share, o.bucket.subqueue.share
-	if mine.running != other.running {
-		return mine.running < other.running
+// nextSingle returns the only single task with a priority that may take a turn, or nil.
+func (p *Placement) nextSingle(priority int32, fair bool) *Task {
+	t := p.nextOf(&p.singles, priority, fair, p.isOpen)
+	if t != nil && p.hasRivalSide(t) {
+		return p.nextOfSides(t, fair)
 	}
-	if x, y := max(mine.Served, t.place.Order), max(other.Served, o.place.Order); x != y {
-		return x < y
+	return t
+}
+
+// offerOf returns the candidate with which an owner competes for the turn, or nil. first and single
+// are as in nextOfOwners.
+func (p *Placement) offerOf(o *owner, first, single *Task, fair bool) *Task {
+	firstRole := first.shares().role
+	if firstRole != OfJob && first.shares().ofOwner.owner == o {
+		return first
 	}
-	return t.place.before(o.place)
+	t := p.nextOf(o, first.priority, fair, p.isOpen)
+	if t == nil {
+		return nil
+	}
+	hasNextSingle := single != nil && single.shares().ofOwner.owner == o
+	switch role := t.shares().role; {
+	case role == OfJob && firstRole == OfJob:
+		return t
+	case role != Single && p.mayPass(t):
+		return t
+	case role == Single && hasNextSingle && p.mayPass(single) && (single == t || !p.hasEarlierJob(o, single)):
+		return single
+	case firstRole == OfJob:
+		return p.nextOf(o, first.priority, fair, p.isOpenJob)
+	}
+	return nil
+}
+
+func (p *Placement) isOpenJob(sub *subqueue) bool { return sub.share.role == OfJob && p.isOpen(sub) }
+
+// hasEarlierJob reports whether a job of an owner could start a task that is earlier than the given one.
+func (p *Placement) hasEarlierJob(o *owner, t *Task) bool {
+	return slices.ContainsFunc(o.subqueues, func(sub *subqueue) bool { return p.isOpenJob(sub) && sub.best().Before(candidate{t}) })
+}
+
+// mayPass reports whether a candidate can take a turn without passing the task of another owner
+// that has the same limited queue, key or counted resource.
+func (p *Placement) mayPass(t *Task) bool {
+	own, k := t.bucket.subqueue, t.bucket.key
+	isPassed := func(sub *subqueue, best candidate) bool {
+		return best.Before(candidate{t}) && own.share.mustFollow(sub.share) && p.isOpen(sub)
+	}
+	inQueue := func(sub *subqueue) bool { return len(sub.ready) > 0 && isPassed(sub, sub.best()) }
+	inKey := func(b *bucket) bool { return len(b.candidates) > 0 && isPassed(b.subqueue, b.best()) }
+	inResource := func(sub *subqueue) bool { return own.requirement.sharesCounted(sub.requirement) && inQueue(sub) }
+	switch {
+	case !own.queue.settings.Limits.none() && slices.ContainsFunc(own.queue.subqueues, inQueue):
+		return false
+	case k != nil && (slices.ContainsFunc(k.buckets, inKey) || slices.ContainsFunc(k.asking, inKey)):
+		return false
+	}
+	asksForCounted := own.requirement != nil && len(own.requirement.Counted) > 0
+	return !asksForCounted || !slices.ContainsFunc(p.asking, inResource)
+}
+
+// mustFollow reports whether mayPass must keep two subqueues in order. The tasks of one owner have
+// their own order, and so do the single tasks. Two jobs have none.
+func (s shares) mustFollow(earlier shares) bool {
+	if earlier.ofOwner == nil || earlier.ofOwner.owner == s.ofOwner.owner {
+		return false
+	}
+	return s.role != earlier.role || s.role == OfLoop
+}
+
+// sharesCounted reports whether two requirements ask for the same counted resource.
+func (r *requirement) sharesCounted(other *requirement) bool {
+	return slices.ContainsFunc(r.Names(), func(name string) bool { return other.Counted[name] > 0 })
+}
+
+// owesOwner reports whether the job or loop of another owner has its turn before a further task of
+// a single task's owner.
+func (s shares) owesOwner(rival shares) bool {
+	if s.role != Single || rival.role == Single || rival.ofOwner == nil {
+		return false
+	}
+	return rival.ofOwner.owner != s.ofOwner.owner && rival.ofOwner.running <= s.ofOwner.running
 }
 
 // nextOf returns the candidate with a priority that would be next if an owner were alone, or nil.

@@ -35,6 +35,9 @@ type Placement struct {
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
+	singles        owner // the subqueues with the role Single, of all owners
+	ofJobsAndLoops int   // number of the other subqueues with an owner
+
 	claimants *Queue            // has no name and no limits, and is not in queues; see claim.go
 	claims    map[*Task]*bucket // leads to the limiters of each task with a claim
 
@@ -103,13 +106,16 @@ func (p *Placement) NextDeadline() (at int64) {
 // nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next returns nil.
 func (p *Placement) Next(fair bool) *Task {
 	t := p.nextInOrder(fair)
-	switch {
-	case t == nil, !p.TakesTurns(t), !p.isOpen(t.bucket.subqueue):
+	if t == nil || !p.TakesTurns(t) || !p.isOpen(t.bucket.subqueue) {
 		return t
-	case t.Side() != 0:
-		return p.nextOfSides(t, fair)
 	}
-	return p.nextOfOwners(t.priority, fair)
+	if p.hasRivalSide(t) {
+		t = p.nextOfSides(t, fair)
+	}
+	if p.hasRivalOwner(t) {
+		t = p.nextOfOwners(t, fair)
+	}
+	return t
 }
 
 // nextInOrder is Next without the turns of owners and sides.

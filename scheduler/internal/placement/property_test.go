@@ -172,7 +172,7 @@ func (d *driver) submit() {
 		t.Requirement = d.drawRequirement()
 	}
 	if d.shared && !d.one(4) {
-		t.Share = Share{Owner: pick(d, []string{"ann", "bob", "cy"}), Queue: t.queue()}
+		t.Turns.OfOwner = Share{Owner: pick(d, []string{"ann", "bob", "cy"}), Queue: t.queue()}
 	}
 	if d.one(2) {
 		t.holder = pick(d, d.workers)
@@ -243,10 +243,10 @@ func (d *driver) release(t *modelTask) {
 	w.Exclusive = w.Exclusive && !t.alone
 	w.Busy = d.busy(w)
 	served := uint64(0)
-	if turns := t.Share.Owner != "" && len(d.owners()) > 1; turns || d.fair && t.Key != "" {
+	if turns := t.Turns.OfOwner.Owner != "" && len(d.owners()) > 1; turns || d.fair && t.Key != "" {
 		served = d.nextOrder()
 		if turns {
-			d.served[t.Share] = served
+			d.served[t.Turns.OfOwner] = served
 		}
 		if t.Key != "" {
 			d.keys[t.key()].Served = served

@@ -79,7 +79,7 @@ func (m *model) toReserve(t *modelTask) (best *modelWorker) {
 	}
 	for _, w := range m.workers {
 		r := m.reserved[w]
-		if r != nil && r.queue() == t.queue() && r.JobLimit == t.JobLimit && r.Share == t.Share && slices.Equal(r.Needs, t.Needs) && r.Requirement.Key() == t.Requirement.Key() {
+		if r != nil && r.queue() == t.queue() && r.JobLimit == t.JobLimit && r.Turns.OfOwner == t.Turns.OfOwner && slices.Equal(r.Needs, t.Needs) && r.Requirement.Key() == t.Requirement.Key() {
 			return nil
 		}
 		if suits(w, t) && !w.capacity.Drain && w.capacity.Slots > 0 {

@@ -6,7 +6,7 @@ import (
 )
 
 // Work for which a client waits takes turns with work for which nobody waits. Each of them is a
-// side, and the tasks of a side have shares as the jobs of an owner do (owner.go). If the next
+// side, and the tasks of a side have shares as the tasks of an owner do (share.go). If the next
 // candidate has a side, Next compares it with the next candidates of the other sides at its
 // priority. It returns the one whose share has the fewest running attempts, and among equals the
 // one whose share has waited longest.
@@ -45,14 +45,14 @@ func (t *Task) Side() Side {
 }
 
 func (sub *subqueue) side() Side {
-	if sub.share == nil {
+	if sub.share.ofSide == nil {
 		return 0
 	}
-	return sub.share.Side
+	return sub.share.ofSide.Side
 }
 
-// hasRival reports whether a task has a side, and another side has candidates.
-func (p *Placement) hasRival(t *Task) bool {
+// hasRivalSide reports whether a task has a side, and another side has candidates.
+func (p *Placement) hasRivalSide(t *Task) bool {
 	own := t.Side()
 	if own == 0 {
 		return false
@@ -73,7 +73,7 @@ func (p *Placement) nextOfSides(first *Task, fair bool) *Task {
 		if t != nil && p.firstOfKey(t) != t { // the rest of its side need not wait for that key
 			t = cmp.Or(p.firstWithoutKey(s, first.priority), t)
 		}
-		if t != nil && t.turnBefore(best) {
+		if t != nil && t.shares().ofSide.turnBefore(t, best.shares().ofSide, best) {
 			best = t
 		}
 	}
@@ -116,7 +116,7 @@ func (p *Placement) firstWithoutKey(s Side, priority int32) *Task {
 			continue
 		}
 		t := b.best().Task
-		isEarliest := first == nil || t.place.before(first.place)
+		isEarliest := first == nil || t.place.Before(first.place)
 		if t.priority == priority && isEarliest && p.isOpen(sub) {
 			first = t
 		}
@@ -124,16 +124,23 @@ func (p *Placement) firstWithoutKey(s Side, priority int32) *Task {
 	return first
 }
 
-// OwesSlot reports whether another side has the next turn in the slot of a booked task. No task
-// with the given priority may then follow in that slot, or a long series would keep it to its end.
-func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
-	if !w.in.hasRival(booked) {
+// owesSide reports whether another side has its turn before a further task of this side.
+func (s shares) owesSide(rival shares) bool {
+	if s.ofSide == nil || rival.ofSide == nil {
 		return false
 	}
-	own := booked.bucket.subqueue.share
+	return rival.ofSide.Side != s.ofSide.Side && rival.ofSide.running <= s.ofSide.running
+}
+
+// OwesSlot reports whether another side or owner has the next turn in the slot of a booked task. No
+// task with the given priority may then follow in that slot, or a long series would keep it to its end.
+func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
+	if !booked.Joined() || !w.in.TakesTurns(booked) {
+		return false
+	}
+	own := booked.shares()
 	hasTurn := func(sub *subqueue) bool {
-		isRival := sub.side() != 0 && sub.side() != own.Side
-		return isRival && sub.best().Task.priority >= priority && sub.share.running <= own.running
+		return sub.best().Task.priority >= priority && (own.owesSide(sub.share) || own.owesOwner(sub.share))
 	}
 	for _, m := range w.seats {
 		g := m.group

@@ -25,7 +25,8 @@ type Part struct {
 	Serial   uint64 // decides among equal positions, which the shape of a heap must never do
 }
 
-func (p Place) before(o Place) bool {
+// Before reports whether a candidate at this place starts before one at the other place.
+func (p Place) Before(o Place) bool {
 	switch {
 	case p.Order != o.Order:
 		return p.Order < o.Order
@@ -43,7 +44,7 @@ type Demand struct {
 	Queue       string   // empty means DefaultQueue
 	Key         string   // empty: the limits of keys do not apply
 	JobLimit    JobLimit
-	Share       Share
+	Turns       Turns
 	Requirement Requirement
 	Avoid       []Avoid // see avoid.go
 	Pool        Pool    // see pool.go
@@ -62,9 +63,9 @@ func (p *Placement) Join(t *Task, d Demand) {
 }
 
 func (p *Placement) bucketFor(d Demand) *bucket {
-	r, j, s := p.openRequirement(&d.Requirement), p.openJob(d.JobLimit), p.openShare(d.Share)
+	r, j, s := p.openRequirement(&d.Requirement), p.openJob(d.JobLimit), p.openShares(d.Turns)
 	takesAnySlot := len(d.Needs) == 0 && len(d.Avoid) == 0 && d.Pool.IsOrdinary()
-	if takesAnySlot && d.Queue == "" && d.Key == "" && r == nil && j == nil && s == nil {
+	if takesAnySlot && d.Queue == "" && d.Key == "" && r == nil && j == nil && s == (shares{}) {
 		return p.defaultBucket
 	}
 	q := p.defaultBucket.subqueue.queue
@@ -128,7 +129,7 @@ func (c candidate) Before(o candidate) bool {
 	if c.Task.priority != o.Task.priority {
 		return c.Task.priority > o.Task.priority
 	}
-	return c.Task.place.before(o.Task.place)
+	return c.Task.place.Before(o.Task.place)
 }
 
 func (c candidate) Position() *heap.Position { return &c.Task.heapIndex }

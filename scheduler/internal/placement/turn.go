@@ -47,7 +47,7 @@ func (b *bucket) before(o *bucket, reservations bool) bool {
 	if x, y := max(b.key.served, mine.place.Order), max(o.key.served, other.place.Order); x != y {
 		return x < y
 	}
-	return mine.place.before(other.place)
+	return mine.place.Before(other.place)
 }
 
 func (b *bucket) turnPosition() *heap.Position { return &b.turnIndex }

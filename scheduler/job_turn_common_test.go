@@ -1,0 +1,275 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"farm/internal/resources"
+	"farm/scheduler/internal/placement"
+)
+
+// singles submits n tasks outside jobs. The first letter of their IDs is the user, in upper case.
+func (l *lab) singles(prefix string, n int, o TaskOptions) {
+	l.t.Helper()
+	for i := range n {
+		l.do(WithToken(l.tokens[strings.ToLower(prefix[:1])], &Submit{ID: fmt.Sprint(prefix, "-", i), Kind: Run, Options: o.clone()}))
+	}
+}
+
+// loop opens a loop of the user a in namespaces of its own.
+func (l *lab) loop(id string, members int, rounds uint64, o TaskOptions) {
+	l.t.Helper()
+	c := &OpenStep{ID: id, Rounds: rounds, Task: &Submit{Kind: Run, Body: []byte("x"), Options: &o}}
+	for i := range members {
+		c.Group = append(c.Group, fmt.Sprint(id, i))
+	}
+	l.do(WithToken(l.tokens["a"], c))
+}
+
+// labWithoutTokens returns a lab whose users cannot be told apart.
+func labWithoutTokens(t testing.TB, level uint64, slots uint32) *lab {
+	l := &lab{t: t, state: mustLoad(plainRecords{})}
+	l.begin(level, slots)
+	return l
+}
+
+// Each case runs on one slot. In its orders, a, b and c are jobs, A, B and C are single tasks of
+// the same users, and l and m are loops of a.
+func TestEverybodyGetsATurn(t *testing.T) {
+	var plain TaskOptions
+	limited, keyed := TaskOptions{Queue: "limited"}, TaskOptions{Key: "k"}
+	licensed := TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{Counted: map[string]uint32{"licence": 1}}}}
+	jobThenSingles := func(ofJob, ofSingles TaskOptions) func(*lab) {
+		return func(l *lab) {
+			l.submit("a", 4, ofJob)
+			l.singles("B", 2, ofSingles)
+		}
+	}
+	loopThenJob := func(o TaskOptions) func(*lab) {
+		return func(l *lab) {
+			l.loop("l", 1, 3, o)
+			l.submit("a", 4, o)
+		}
+	}
+	for _, c := range []struct {
+		name          string
+		submit        func(*lab)
+		before, after string // the orders at the levels 10 and 11; after is empty if the order stays
+		hasNoTokens   bool
+	}{
+		{name: "single tasks beside a colleague's job", submit: jobThenSingles(plain, plain), before: "aaaaBB", after: "aBaBaa"},
+		{name: "a job beside a colleague's flood", before: "AAAAbb", after: "AbAbAA", submit: func(l *lab) {
+			l.singles("A", 4, plain)
+			l.submit("b", 2, plain)
+		}},
+		{name: "a loop beside its token's job", submit: loopThenJob(plain), before: "laaaall", after: "lalalaa"},
+		{name: "a loop without tokens", submit: loopThenJob(plain), before: "laaaall", after: "lalalaa", hasNoTokens: true},
+		{name: "a loop beside a flood", before: "lAAAAll", after: "lAlAlAA", submit: func(l *lab) {
+			l.loop("l", 1, 3, plain)
+			l.singles("A", 4, plain)
+		}},
+		{name: "a small loop beside a large one", before: "lllmlllmm", after: "lllmlmlml", submit: func(l *lab) {
+			l.loop("l", 3, 2, plain)
+			l.loop("m", 1, 3, plain)
+		}},
+		{name: "a new loop beside a colleague's job", before: "bbbll", after: "blblb", submit: func(l *lab) {
+			l.submit("b", 3, plain)
+			l.loop("l", 1, 2, plain)
+		}},
+		{name: "a limit that only the job has", submit: jobThenSingles(limited, plain), before: "aaaaBB", after: "aBaBaa"},
+		{name: "a resource that only one asks for", submit: jobThenSingles(plain, licensed), before: "aaaaBB", after: "aBaBaa"},
+		{name: "a single task takes the turn of its token's later job", before: "abaaB", after: "aBaba", submit: func(l *lab) {
+			l.submit("a", 3, plain)
+			l.singles("B", 1, plain)
+			l.submit("b", 1, plain)
+		}},
+
+		{name: "one token's job and single tasks", before: "aaAAaa", submit: func(l *lab) {
+			l.submit("a1", 2, plain)
+			l.singles("A", 2, plain)
+			l.submit("a2", 2, plain)
+		}},
+		{name: "one token's order beside a colleague", before: "ababAAaa", submit: func(l *lab) {
+			l.submit("a1", 2, plain)
+			l.submit("b", 2, plain)
+			l.singles("A", 2, plain)
+			l.submit("a2", 2, plain)
+		}},
+		{name: "a new loop behind its token's job", before: "aaall", submit: func(l *lab) {
+			l.submit("a", 3, plain)
+			l.loop("l", 1, 2, plain)
+		}},
+		{name: "single tasks of two tokens", before: "AAABB", submit: func(l *lab) {
+			l.singles("A", 3, plain)
+			l.singles("B", 2, plain)
+		}},
+		{name: "single tasks of two tokens beside a job", before: "AAABcc", after: "AcAcAB", submit: func(l *lab) {
+			l.singles("A", 3, plain)
+			l.singles("B", 1, plain)
+			l.submit("c", 2, plain)
+		}},
+		{name: "a single task behind another one that waits for its job", before: "ababaAB", submit: func(l *lab) {
+			l.submit("a", 3, plain)
+			l.singles("A", 1, plain)
+			l.singles("B", 1, plain)
+			l.submit("b", 2, plain)
+		}},
+		{name: "a job behind its token's single task in a flood", before: "AAABbb", submit: func(l *lab) {
+			l.singles("A", 3, plain)
+			l.singles("B", 1, plain)
+			l.submit("b", 2, plain)
+		}},
+		{name: "jobs and single tasks without tokens", submit: jobThenSingles(plain, plain), before: "aaaaBB", hasNoTokens: true},
+		{name: "one limit", submit: jobThenSingles(limited, limited), before: "aaaaBB"},
+		{name: "one key", submit: jobThenSingles(keyed, keyed), before: "aaaaBB"},
+		{name: "one counted resource", submit: jobThenSingles(licensed, licensed), before: "aaaaBB"},
+		{name: "a loop under the limit of a job", submit: loopThenJob(limited), before: "laaaall"},
+		{name: "a loop with the key of a job", submit: loopThenJob(keyed), before: "laaaall"},
+		{name: "a loop with the resource of a job", submit: loopThenJob(licensed), before: "laaaall"},
+		{name: "two jobs under one limit", before: "ababaa", submit: func(l *lab) {
+			l.submit("a", 4, limited)
+			l.submit("b", 2, limited)
+		}},
+		{name: "a lower priority", before: "aaaBl", submit: func(l *lab) {
+			l.submit("a", 3, plain)
+			l.do(&As{l.tokens["b"], &Submit{ID: "B", Kind: Run, Priority: -1}})
+			l.do(&As{l.tokens["c"], &Submit{ID: "last", Kind: Run, Priority: -2}})
+		}},
+		{name: "one namespace", before: "aaaAB", submit: func(l *lab) {
+			l.submit("a", 3, plain)
+			l.do(&As{l.tokens["a"], &Submit{ID: "A", Kind: Run, Namespace: "n"}})
+			l.do(&As{l.tokens["b"], &Submit{ID: "B", Kind: Run, Namespace: "n"}})
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			open := newLab
+			if c.hasNoTokens {
+				open = labWithoutTokens
+			}
+			run := func(level, raised uint64) string {
+				l := open(t, level, 1)
+				l.do(&SetQueue{Name: "limited", Concurrency: new(uint32(5))})
+				c.submit(l)
+				if raised > level {
+					l.do(&RaiseLevel{raised})
+				}
+				order := l.finish(100)
+				l.wantNoStoredTurn()
+				return order
+			}
+			after := c.after
+			if after == "" {
+				after = c.before
+			}
+			if got := run(commonTurns-1, 0); got != c.before {
+				t.Errorf("the order is %s below the level, want %s", got, c.before)
+			}
+			if got := run(commonTurns, 0); got != after {
+				t.Errorf("the order is %s, want %s", got, after)
+			}
+			if got := run(commonTurns-1, commonTurns); got != after {
+				t.Errorf("the order is %s if the level rises while the tasks wait, want %s", got, after)
+			}
+		})
+	}
+}
+
+// A newcomer gets the free slots until it has as many as the job.
+func TestSingleTasksGetTheirShareOfSlots(t *testing.T) {
+	l := newLab(t, commonTurns, 4)
+	l.submit("a", 40, TaskOptions{})
+	l.singles("B", 20, TaskOptions{})
+	if got := l.finish(16); got != "aaaaBBaaBBaaBBaa" {
+		t.Errorf("the order is %s", got)
+	}
+}
+
+// Short tasks of one namespace follow each other in one slot, which must not keep it from a job.
+func TestLineOfSingleTasksGivesUpItsSlot(t *testing.T) {
+	for level, isServed := range map[uint64]bool{commonTurns - 1: false, commonTurns: true} {
+		l := newLab(t, level, 1)
+		l.state.Worker("w").Average = lookahead / 2 // one task in advance
+		l.took = lookahead / 2
+		l.state.workers.touch(l.state.Worker("w"))
+		l.state = mustLoad(l.state.settled())
+		for i := range 40 {
+			l.do(&As{l.tokens["a"], &Submit{ID: fmt.Sprint("A", i), Kind: Run, Namespace: fmt.Sprint("n", i%2)}})
+		}
+		l.submit("b", 1, TaskOptions{})
+		if got := l.finish(8); strings.Contains(got, "b") != isServed {
+			t.Errorf("level %d: the order is %s", level, got)
+		}
+	}
+}
+
+// A call keeps its turns with timers, and also takes turns with a colleague's job.
+func TestCallsTakeTurnsWithJobsAndTimers(t *testing.T) {
+	for level, want := range map[uint64]string{commonTurns - 1: "aaaaaatctctt", commonTurns: "atacatacatat"} {
+		l := newLab(t, level, 1)
+		l.do(uploadOf("v1"))
+		l.do(&As{l.tokens["b"], deployCommand("*", "v1", 0, "A.Pay")})
+		l.submit("a", 6, TaskOptions{})
+		for _, id := range []string{"t0", "t1", "t2", "t3", "c0", "c1"} {
+			c := methodCall(id, id, "A.Pay", "")
+			if id[0] == 't' {
+				c.Delay = 1
+			}
+			l.do(&As{l.tokens["b"], c})
+			l.state.Advance(l.state.Clock + 1)
+		}
+		if got := l.finish(100); got != want {
+			t.Errorf("level %d: the order is %s, want %s", level, got, want)
+		}
+	}
+}
+
+// checkShares compares the shares of the live tasks with those that a replica would derive after a restart.
+func checkShares(s *State) error {
+	if s.Level < commonTurns {
+		return nil
+	}
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.placing.Joined() }) {
+		side := t.ownSide(s.Level)
+		if s.pulled[s.namespaces.get(t.Namespace)] == t {
+			side = placement.Pulled
+		}
+		if got, want := t.placing.Turns(), t.turnsIn(side, s.jobs.open[t.Job], s.steps.of(t), s.Level); got != want {
+			return fmt.Errorf("task %s has the turns %+v, want %+v", t.ID, got, want)
+		}
+	}
+	return nil
+}
+
+// BenchmarkTurn measures the end of a task and the start of the next one, while two jobs and two
+// floods of single tasks wait.
+func BenchmarkTurn(b *testing.B) {
+	for _, waiting := range []int{1000, 990_000} {
+		b.Run(fmt.Sprint(waiting), func(b *testing.B) {
+			l := newLab(b, NewestLevel, 4)
+			s, submitted := l.state, 0
+			submit := func(user, job string) {
+				submitted++
+				if r := s.Step(&As{l.tokens[user], &Submit{ID: fmt.Sprint("t", submitted), Job: job, Kind: Run}}); r.Code != OK {
+					b.Fatal(r)
+				}
+				s.Effects()
+			}
+			l.submit("a", 0, TaskOptions{})
+			l.submit("b", 0, TaskOptions{})
+			for range waiting / 4 {
+				submit("a", "a")
+				submit("b", "b")
+				submit("b", "")
+				submit("c", "")
+			}
+			s.Settle()
+			for b.Loop() {
+				t := s.Worker("w").assigned()[0]
+				user, job := t.By[:1], t.Job
+				s.Step(&Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: Success, Duration: second})
+				submit(user, job)
+			}
+		})
+	}
+}
