@@ -86,7 +86,11 @@ func (l *lab) finish(n int) (users string) {
 	for ; n > 0 && len(l.running) > 0; n-- {
 		x := l.state.Task(takeFirst(&l.running))
 		users += x.ID[:1]
-		l.do(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Epoch: x.Epoch, Status: Success, Duration: l.took})
+		c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success, Duration: l.took}
+		if n := l.state.namespaces.get(x.Namespace); n != nil {
+			c.Epoch, c.BaseVersion = n.Epoch, n.Version
+		}
+		l.do(c)
 	}
 	return users
 }

@@ -49,7 +49,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case !t.placing.Joined():
 		return ""
 	}
-	reason := s.placement.Describer().WaitsFor(&t.placing)
+	unnamed := rivals{WaitReasons: s.WaitReasons(), anonymous: true}
+	reason := unnamed.describer.WaitsFor(&t.placing) + unnamed.describeAhead(t)
 	if t.Resumable(t.Worker, t.Incarnation, t.Attempt) && t.Options.resumable.blamed && s.workers.get(t.Worker) == nil {
 		reason += "; its attempt continues if the lost worker " + t.Worker + " returns first"
 	}

@@ -324,7 +324,7 @@ type Info struct {
 	// are missing.
 	Earlier   []EarlierAttempt
 	Progress  *Progress // newest progress of a running attempt; nil if it has sent none
-	Waiting   string    // reason why a queued task waits, or that the worker of a running one is silent, in words
+	Waiting   string    // reason why a queued task waits, or that the worker of a running one is silent or busy, in words
 	Alone     bool      // the unfinished task runs alone on a worker, because workers were lost with it
 	Imports   []string  // namespaces that the task uses besides its own
 	RerunBy   string    // namespace that made the task run again: it woke the task, changed meanwhile, or was missing

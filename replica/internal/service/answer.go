@@ -50,6 +50,7 @@ func (n *Service) show(c *route.Call, view apiconv.View) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		r = view(s)
 		addCautions(r, s, now)
+		addWaits(r, s, c.Limited, now)
 	})
 	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
 		t.Progress = n.hub.LastProgress(t.Id)

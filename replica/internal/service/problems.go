@@ -40,7 +40,9 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.Shortages = shortages(s, limited, attached)
 		f.Reads = n.dispatch.Reads.Problems(s, limited, time.Now())
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
-		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
+		loops := apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s)
+		addWaits(loops, s, limited, f.Now-s.Shift)
+		f.Loops = loops.GetLoops().GetLoops()
 		if trouble.LacksSpace(v, f.Limits) {
 			f.LargestLoops = apiconv.LargestLoops(s, limited, trouble.NamedLoops)
 		}

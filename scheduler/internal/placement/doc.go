@@ -42,5 +42,5 @@
 // The tree is not stored. Only queues, keys and shares have a durable part, which goes to a Store.
 //
 // Each command derives the reservations again. limiter.go has the limits of queues and keys, claim.go lets a
-// task keep a place within them, and describe.go explains why a task waits.
+// task keep a place within them, and describe.go and ahead.go explain why a task waits.
 package placement
