@@ -67,6 +67,10 @@ var worksOfLevel11 = []changedWork{
 		what: "a part that runs at most once", begin: onceStep{}.begin, finish: onceStep{}.finish,
 		before: "0 runs, fails: true", across: "0 runs, fails: true", after: "0 runs, fails: true",
 	},
+	{
+		what: "the first to finish of a loop and a later job", begin: beginLoopAndJob, finish: finishLoopAndJob,
+		before: "job", across: "loop", after: "loop",
+	},
 }
 
 // Nodes of the last release and of this version follow the old rules alike, whichever leads. The new
@@ -186,6 +190,34 @@ func finishTooLarge(m *mixed, name string) string {
 	l, err := m.Loop(m.ctx, large)
 	m.must(err)
 	return fmt.Sprintf("%s, names --memory: %t", m.valueOf(large, "n"), strings.Contains(l.StoresBecause, "--memory of 1 MiB"))
+}
+
+// beginLoopAndJob submits three rounds and then six inputs, which wait for the worker of finishLoopAndJob.
+// All ask for its only CPU, so that it gets none of them in advance.
+func beginLoopAndJob(m *mixed, name string) {
+	id := name + "-turns"
+	m.mustRun("exec", id, "n := 0")
+	m.mustRun("exec", "--detach", "--id", id, "--label", "for="+id, "--cpus", "1", "--rounds", "3", id, "n++")
+	job := tasks.Map{ID: id + "-job", Source: "func F(n int) int { return n }", Call: "F", Chunk: 1, CPUs: 1, Labels: map[string]string{"for": id}}
+	_, err := m.Map(job, tasks.Values([]int{1, 2, 3, 4, 5, 6})).Submit(m.ctx)
+	m.must(err)
+}
+
+func finishLoopAndJob(m *mixed, name string) string {
+	id := name + "-turns"
+	join := strings.Join(m.nodes.Addrs(), ",")
+	stop := startWorker(m.t, m.prepare(current, "worker", "--join", join, "--name", id, "--label", "for="+id, "--slots", "1", "--cpus", "1"))
+	m.mustRun("task", "wait", id)
+	m.mustRun("job", "wait", id+"-job")
+	stop()
+	loop, err := m.Loop(m.ctx, id)
+	m.must(err)
+	job, err := m.Job(m.ctx, id+"-job")
+	m.must(err)
+	if loop.Changed.Before(job.Finished) {
+		return "loop"
+	}
+	return "job"
 }
 
 // drainDuringStretch drains the node of a loop that is ahead of its namespace, and returns the loop's losses.
