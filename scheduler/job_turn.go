@@ -63,7 +63,8 @@ func (t *TaskRecord) turnsIn(side placement.Side, j *Job, x *stepRecord, level u
 // hasBegunWith reports whether a live task of the step follows the first cells of a loop. The answer
 // never changes, because the first round ends after its cells. x can be nil.
 func (x *stepRecord) hasBegunWith(t *TaskRecord) bool {
-	return x != nil && x.isLoop() && (x.done > 0 || !t.isCell())
+	isLoop := x != nil && x.isLoop()
+	return isLoop && (x.done > 0 || !t.isCell())
 }
 
 // shareOf returns the share of a single task or a loop's task among the tasks of its owner.

@@ -84,7 +84,7 @@ func (p *Placement) offerOf(o *owner, first, single *Task, fair bool) *Task {
 		return t
 	case role != Single && p.mayPass(t):
 		return t
-	case role == Single && hasNextSingle && p.mayPass(single) && (single == t || !p.hasEarlierJob(o, single)):
+	case role == Single && hasNextSingle && p.mayPass(single): // it differs from t only by the turns of keys and sides
 		return single
 	case firstRole == OfJob:
 		return p.nextOf(o, first.priority, fair, p.isOpenJob)
@@ -93,11 +93,6 @@ func (p *Placement) offerOf(o *owner, first, single *Task, fair bool) *Task {
 }
 
 func (p *Placement) isOpenJob(sub *subqueue) bool { return sub.share.role == OfJob && p.isOpen(sub) }
-
-// hasEarlierJob reports whether a job of an owner could start a task that is earlier than the given one.
-func (p *Placement) hasEarlierJob(o *owner, t *Task) bool {
-	return slices.ContainsFunc(o.subqueues, func(sub *subqueue) bool { return p.isOpenJob(sub) && sub.best().Before(candidate{t}) })
-}
 
 // mayPass reports whether a candidate can take a turn without passing the task of another owner
 // that has the same limited queue, key or counted resource.
