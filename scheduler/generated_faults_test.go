@@ -18,6 +18,7 @@ func TestGeneratedHistoriesFindKnownFaults(t *testing.T) {
 		{"a resumption replaces the resources of a message", &loopSubject, overbooked, "resumption"},
 		{"yielded inputs outrank other users", &turnSubject, missedTurn, "yield"},
 		{"a map stops the single tasks of other users", &turnSubject, starved, "map of a colleague"},
+		{"other work stops a running loop", &loopSubject, starved, "loop"},
 		{"yielded inputs run behind later ones", &turnSubject, inputsOutOfOrder, "yield"},
 		{"a loop stands still after a withheld request has expired", &loopSubject, unseenStandstill, "relative deadline"},
 		{"a removal deletes the failed batch of a job", &jobSubject, lostFailure, "remove"},

@@ -224,6 +224,20 @@ func TestCallsTakeTurnsWithJobsAndTimers(t *testing.T) {
 	}
 }
 
+func TestMessageOfAnUndoneLoopBecomesASingleTask(t *testing.T) {
+	s := newSceneOfLevel(t, commonTurns)
+	s.do(&OpenStep{ID: "a", Group: trio[:1], Rounds: 2, Task: &Submit{Kind: Run, Body: []byte("a")}})
+	cell := s.state.Head("c0").ID
+	s.payThroughBank(cell)
+	s.do(&Cancel{ID: cell + "/0/0"})
+	kept := s.state.Task(cell + "/0/1")
+	before := kept.placing.Turns().Role
+	s.do(&ChangeStep{ID: "a", Change: UndoStep})
+	if after := kept.placing.Turns().Role; before != placement.OfLoop || after != placement.Single {
+		t.Errorf("its role changes from %d to %d", before, after)
+	}
+}
+
 // checkShares compares the shares of the live tasks with those that a replica would derive after a restart.
 func checkShares(s *State) error {
 	if s.Level < commonTurns {

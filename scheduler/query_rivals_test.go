@@ -50,6 +50,14 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 			l.loop("l", 3, 3, plain)
 		},
 	}, {
+		name: "a stopped loop beside a job", level: commonTurns, slots: 1,
+		submit: func(l *lab) {
+			l.loop("l", 1, 3, plain)
+			l.submit("b", 3, plain)
+			l.do(&As{l.tokens["a"], &ChangeStep{ID: "l", Change: StopStep}})
+			l.finish(1)
+		},
+	}, {
 		name: "a colleague's job", level: commonTurns, slots: 1,
 		submit: func(l *lab) {
 			l.submit("b", 3, plain)

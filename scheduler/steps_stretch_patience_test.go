@@ -1,6 +1,9 @@
 package scheduler
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // silence lets the leader wait for the stretch of "l" on a worker, and for some first attempts.
 func (s *stretchScene) silence(worker string, stretch bool, tasks ...string) {
@@ -30,6 +33,9 @@ func TestStretchWaitsForASilentWorker(t *testing.T) {
 		const want = "its worker w, which is silent; the loop repeats its rounds within 90 s"
 		if got := s.state.WaitsFor(s.state.Head("c0")); got != want {
 			t.Errorf("the message waits for %q, want %q", got, want)
+		}
+		if got := s.state.WaitReasons().OfRound("l", nil, s.state.Clock+notableWait); !strings.HasSuffix(got, "waits for worker w, which is silent") {
+			t.Errorf("the loop says %q", got)
 		}
 		s.silence("w", true) // the leader saves the time that is left
 		s.do(&WorkerHeard{Worker: "w", Incarnation: s.incarnation})
