@@ -186,7 +186,8 @@ func (u *turns) areRivals(h *history, started, t *TaskRecord) bool {
 	isAlike := (t.Job == "") == (started.Job == "") && u.priorityOf(t) == u.priorityOf(started)
 	hasSameWorkers := optionsOf(t).Queue == optionsOf(started).Queue && slices.Equal(t.Needs(), started.Needs())
 	isFree := !h.s.WaitReasons().Of(t).Limited && (t.Job == "" || !u.troubled[t.Job])
-	return isAlike && hasSameWorkers && isFree && !followsSingleTask(h, t) && h.s.Worker(started.Worker).By == ""
+	followsItsToken := followsSingleTask(h, t) || (started.By != t.By && followsJob(h, t))
+	return isAlike && hasSameWorkers && isFree && !followsItsToken && h.s.Worker(started.Worker).By == ""
 }
 
 func (u *turns) checkStart(h *history, started *TaskRecord) {

@@ -46,7 +46,7 @@ func (p party) isJob() bool { return !p.isSingle && strings.HasPrefix(p.owner, "
 
 // commonTurns checks each start against the tasks that could have started in its place. The earliest
 // task of an idle owner must not see two starts of one rival. And no start may pass an earlier task of
-// its token, or a single task an earlier single one.
+// its token, or a single task an earlier single one that waits for no job.
 type commonTurns struct {
 	waited map[uint64]bool     // by Order, the plain tasks that have waited before the event
 	passed map[uint64][]string // by Order, the shares that have had a turn while it was the task's turn too
@@ -93,7 +93,36 @@ func isNextOfItsOwner(h *history, t *TaskRecord, queued []*TaskRecord) bool {
 			return false
 		}
 		p := partyOf(h, other)
-		return p.owner == own.owner || (p.isSingle && own.isSingle)
+		areSingles := p.isSingle && own.isSingle
+		return p.owner == own.owner || (areSingles && !holdsUpNobody(h, other, queued))
+	})
+}
+
+// holdsUpNobody reports whether a single task waits behind a job of its token that could start.
+func holdsUpNobody(h *history, t *TaskRecord, queued []*TaskRecord) bool {
+	return slices.ContainsFunc(earlierJobTasks(h, t, queued), func(other *TaskRecord) bool {
+		couldStart := other.State == Running || waitsForAnyWorker(h, other) // a comparison asks after the start
+		return couldStart && isPlain(h, other) && isPlain(h, t) && slices.Equal(other.Needs(), t.Needs())
+	})
+}
+
+// waitsForAnyWorker reports whether a task waits for a slot, and avoids no worker.
+func waitsForAnyWorker(h *history, t *TaskRecord) bool {
+	reason := h.s.WaitReasons().Of(t)
+	return reason.Code == waiting.Busy && strings.HasSuffix(reason.Text, "busy or draining")
+}
+
+// followsJob reports whether a single task waits behind a job of its token.
+func followsJob(h *history, t *TaskRecord) bool {
+	isSingle := h.s.Level >= levelOfCommonTurns && partyOf(h, t).isSingle
+	return isSingle && slices.ContainsFunc(earlierJobTasks(h, t, h.live()), h.s.Waiting)
+}
+
+// earlierJobTasks selects the tasks of jobs that have the token and the priority of a task, and are ahead of it.
+func earlierJobTasks(h *history, t *TaskRecord, among []*TaskRecord) []*TaskRecord {
+	return slices.DeleteFunc(slices.Clone(among), func(other *TaskRecord) bool {
+		p := partyOf(h, other)
+		return !p.isJob() || p.owner != partyOf(h, t).owner || other.Priority != t.Priority || !IsPlacedBefore(other, t)
 	})
 }
 
@@ -118,10 +147,10 @@ func (u *commonTurns) couldReplace(h *history, t, started *TaskRecord) bool {
 	if !u.waited[t.Order] || t.Attempt > 0 || t.Priority != started.Priority || !isPlain(h, t) {
 		return false
 	}
-	w, reason := h.s.Worker(started.Worker), h.s.WaitReasons().Of(t)
+	w := h.s.Worker(started.Worker)
 	isLacking := func(need string) bool { return !slices.Contains(w.Has, need) }
 	suits := w.By == "" && !w.ServesHandlers() && !slices.ContainsFunc(t.Needs(), isLacking)
-	return suits && reason.Code == waiting.Busy && strings.HasSuffix(reason.Text, "busy or draining") // it avoids no worker
+	return suits && waitsForAnyWorker(h, t)
 }
 
 func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*TaskRecord) {
@@ -138,7 +167,8 @@ func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*Task
 		if areSingles || winner.owner == loser.owner {
 			// A job does not wait for a single task of its token that waits for the task of another token.
 			isExempt := winner.isJob() && loser.isSingle && !isNextOfItsOwner(h, t, queued)
-			if IsPlacedBefore(t, started) && !isExempt {
+			waitsForJob := winner.owner != loser.owner && followsJob(h, t)
+			if IsPlacedBefore(t, started) && !isExempt && !waitsForJob {
 				h.fail(outOfOrder, "%s of %s starts before %s of %s", started.ID, winner.owner, t.ID, loser.owner)
 			}
 			continue

@@ -52,6 +52,13 @@ func TestEverybodyGetsATurn(t *testing.T) {
 			l.submit("a", 4, o)
 		}
 	}
+	forgottenTask := func(ofSingles TaskOptions) func(*lab) {
+		return func(l *lab) {
+			l.submit("a", 4, plain)
+			l.singles("A", 1, ofSingles)
+			l.singles("B", 2, ofSingles)
+		}
+	}
 	for _, c := range []struct {
 		name          string
 		submit        func(*lab)
@@ -84,7 +91,20 @@ func TestEverybodyGetsATurn(t *testing.T) {
 			l.singles("B", 1, plain)
 			l.submit("b", 1, plain)
 		}},
+		{name: "single tasks pass one that waits for its job", submit: forgottenTask(plain), before: "aaaaABB", after: "aBaBaaA"},
+		{name: "those that pass keep their order", before: "aaaaABBC", after: "aBaBCaaA", submit: func(l *lab) {
+			forgottenTask(plain)(l)
+			l.singles("C", 1, plain)
+		}},
+		{name: "a task has its place again after its job", before: "aaABBB", after: "aBaABB", submit: func(l *lab) {
+			l.submit("a", 2, plain)
+			l.singles("A", 1, plain)
+			l.singles("B", 3, plain)
+		}},
 
+		{name: "a waiting task with the same limit", submit: forgottenTask(limited), before: "aaaaABB"},
+		{name: "a waiting task with the same key", submit: forgottenTask(keyed), before: "aaaaABB"},
+		{name: "a waiting task with the same resource", submit: forgottenTask(licensed), before: "aaaaABB"},
 		{name: "one token's job and single tasks", before: "aaAAaa", submit: func(l *lab) {
 			l.submit("a1", 2, plain)
 			l.singles("A", 2, plain)
@@ -108,12 +128,6 @@ func TestEverybodyGetsATurn(t *testing.T) {
 			l.singles("A", 3, plain)
 			l.singles("B", 1, plain)
 			l.submit("c", 2, plain)
-		}},
-		{name: "a single task behind another one that waits for its job", before: "ababaAB", submit: func(l *lab) {
-			l.submit("a", 3, plain)
-			l.singles("A", 1, plain)
-			l.singles("B", 1, plain)
-			l.submit("b", 2, plain)
 		}},
 		{name: "a job behind its token's single task in a flood", before: "AAABbb", submit: func(l *lab) {
 			l.singles("A", 3, plain)
@@ -221,6 +235,25 @@ func TestCallsTakeTurnsWithJobsAndTimers(t *testing.T) {
 		if got := l.finish(100); got != want {
 			t.Errorf("level %d: the order is %s, want %s", level, got, want)
 		}
+	}
+}
+
+// The side of the callers must not spend its turn on a call that waits for the job of its token.
+func TestCallBehindItsJobHoldsUpNoCaller(t *testing.T) {
+	l := newLab(t, commonTurns, 1)
+	l.do(uploadOf("v1"))
+	l.do(&As{l.tokens["b"], deployCommand("*", "v1", 0, "A.Pay")})
+	l.submit("a", 8, TaskOptions{})
+	for _, id := range []string{"t0", "t1", "t2", "t3"} {
+		timer := methodCall(id, id, "A.Pay", "")
+		timer.Delay = 1
+		l.do(&As{l.tokens["b"], timer})
+		l.state.Advance(l.state.Clock + 1)
+	}
+	l.do(&As{l.tokens["a"], methodCall("A0", "A0", "A.Pay", "")})
+	l.do(&As{l.tokens["c"], methodCall("C0", "C0", "A.Pay", "")})
+	if got, want := l.finish(100), "atCatatataaaaA"; got != want {
+		t.Errorf("the order is %s, want %s", got, want)
 	}
 }
 

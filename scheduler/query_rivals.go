@@ -205,10 +205,8 @@ func (r *rivals) describeAhead(t *TaskRecord) string {
 		return "; it is behind " + r.nameOf(job) + " of the same token, which only a higher --priority passes"
 	}
 	for i, other := range ahead {
-		switch {
-		case t.isSingle() && other.isSingle() && other.earlierJobOfItsToken(ahead[:i]) != nil:
-			return "; it is behind " + r.nameOf(other) + ", which waits for a job of its own token; a higher --priority passes both"
-		case t.placing.MustFollow(&other.placing):
+		waitsForJob := other.isSingle() && other.earlierJobOfItsToken(ahead[:i]) != nil
+		if t.placing.MustFollow(&other.placing) || (waitsForJob && t.placing.SharesLimit(&other.placing)) {
 			return "; it is behind " + r.nameOf(other) + ", which has the same key, limit or counted resource"
 		}
 	}

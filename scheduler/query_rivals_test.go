@@ -204,8 +204,15 @@ func TestQueuedTaskNamesTheWorkAheadOfIt(t *testing.T) {
 			l.singles("A", 1, plain)
 			l.singles("B", 1, plain)
 		},
-		named:   "; it is behind task A-0, which waits for a job of its own token; a higher --priority passes both",
-		unnamed: "; it is behind another task, which waits for a job of its own token; a higher --priority passes both",
+	}, {
+		name: "a colleague's task with its key behind a job",
+		submit: func(l *lab) {
+			l.submit("a", 2, plain)
+			l.singles("A", 1, keyed)
+			l.singles("B", 1, keyed)
+		},
+		named:   "; it is behind task A-0, which has the same key, limit or counted resource",
+		unnamed: "; it is behind another task, which has the same key, limit or counted resource",
 	}, {
 		name: "a job with its key",
 		submit: func(l *lab) {

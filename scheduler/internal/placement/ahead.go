@@ -38,10 +38,13 @@ func (t *Task) competesWith(other *Task) bool {
 // MustFollow reports whether a task would take turns with an earlier one, if they did not have the
 // same key, limited queue or counted resource. See mayPass.
 func (t *Task) MustFollow(other *Task) bool {
+	own := t.shares()
+	return own.ofOwner != nil && own.mustFollow(other.shares()) && t.SharesLimit(other)
+}
+
+// SharesLimit reports whether two tasks have the same key, limited queue or counted resource.
+func (t *Task) SharesLimit(other *Task) bool {
 	own, theirs := t.bucket.subqueue, other.bucket.subqueue
-	if own.share.ofOwner == nil || !own.share.mustFollow(theirs.share) {
-		return false
-	}
 	hasSameKey := t.bucket.key != nil && t.bucket.key == other.bucket.key
 	hasSameLimit := own.queue == theirs.queue && !own.queue.settings.Limits.none()
 	return hasSameKey || hasSameLimit || t.requirement().sharesCounted(other.requirement())

@@ -12,14 +12,16 @@ import (
 //
 // Users rely on two further orders, so an owner misses a turn that would break either:
 //
-//   - Single tasks keep their order among themselves, whoever owns them. Suppose that Ann has a job
-//     and then a single task, and Bob submits a single task. Bob's task waits for Ann's task, which
-//     waits for her job.
+//   - Single tasks keep their order among themselves, whoever owns them.
 //   - A candidate passes no earlier one with the same key, limited queue or counted resource.
 //
-// Jobs are exempt from these orders among each other. If a job is first in the order of submission,
-// the jobs of all owners take turns, also under one limit. In the example, Bob's job would run
-// beside Ann's job, although his single task still waits.
+// A single task that waits for a job of its owner stands outside the first order. Suppose that Ann
+// has a job and then a single task, and Bob submits a single task. Bob gets his turn, because one
+// forgotten task of Ann would otherwise hold up everybody until the end of her job.
+//
+// Jobs are exempt from both orders among each other. If a job is first in the order of submission,
+// the jobs of all owners take turns, also under one limit. Bob's job then runs beside Ann's job,
+// even if an earlier single task of Bob must wait.
 //
 // Turns have no heaps. With several owners, each decision examines their subqueues, but no task
 // behind the first one of a bucket.
@@ -35,7 +37,10 @@ const (
 )
 
 // owner has the subqueues of all shares with the same owner.
-type owner struct{ subqueues []*subqueue }
+type owner struct {
+	subqueues []*subqueue
+	next      *Task // the result of nextOf; valid only during nextOfOwners
+}
 
 // hasRivalOwner reports whether a task has an owner, and at least two owners take turns.
 func (p *Placement) hasRivalOwner(t *Task) bool {
@@ -44,6 +49,9 @@ func (p *Placement) hasRivalOwner(t *Task) bool {
 
 // nextOfOwners returns the candidate of the owner whose turn it is. Without owners, first would be next.
 func (p *Placement) nextOfOwners(first *Task, fair bool) *Task {
+	for _, o := range p.owners { // only maxima
+		o.next = p.nextOf(o, first.priority, fair, p.isOpen)
+	}
 	single := first
 	if first.shares().role != Single {
 		single = p.nextSingle(first.priority, fair)
@@ -60,11 +68,26 @@ func (p *Placement) nextOfOwners(first *Task, fair bool) *Task {
 
 // nextSingle returns the only single task with a priority that may take a turn, or nil.
 func (p *Placement) nextSingle(priority int32, fair bool) *Task {
-	t := p.nextOf(&p.singles, priority, fair, p.isOpen)
-	if t != nil && p.hasRivalSide(t) {
-		return p.nextOfSides(t, fair)
+	mayStart := func(sub *subqueue) bool { return p.isOpen(sub) && !sub.waitsForOwnJob() }
+	t := p.nextOf(&p.singles, priority, fair, mayStart)
+	if t == nil || !p.hasRivalSide(t) {
+		return t
+	}
+	// A side can pass its turn to the first task of a key, which may wait for a job.
+	if turn := p.nextOfSides(t, fair, mayStart); !turn.bucket.subqueue.waitsForOwnJob() {
+		return turn
 	}
 	return t
+}
+
+// waitsForOwnJob reports whether a subqueue has single candidates, and all of them are behind the
+// job that their owner would start next. It needs owner.next.
+func (sub *subqueue) waitsForOwnJob() bool {
+	if sub.share.role != Single || len(sub.ready) == 0 {
+		return false
+	}
+	next := sub.share.ofOwner.owner.next
+	return next != nil && next.shares().role == OfJob && candidate{next}.Before(sub.best())
 }
 
 // offerOf returns the candidate with which an owner competes for the turn, or nil. first and single
@@ -74,7 +97,7 @@ func (p *Placement) offerOf(o *owner, first, single *Task, fair bool) *Task {
 	if firstRole != OfJob && first.shares().ofOwner.owner == o {
 		return first
 	}
-	t := p.nextOf(o, first.priority, fair, p.isOpen)
+	t := o.next
 	if t == nil {
 		return nil
 	}
@@ -99,7 +122,8 @@ func (p *Placement) isOpenJob(sub *subqueue) bool { return sub.share.role == OfJ
 func (p *Placement) mayPass(t *Task) bool {
 	own, k := t.bucket.subqueue, t.bucket.key
 	isPassed := func(sub *subqueue, best candidate) bool {
-		return best.Before(candidate{t}) && own.share.mustFollow(sub.share) && p.isOpen(sub)
+		keepsOrder := own.share.mustFollow(sub.share) || sub.waitsForOwnJob() // nextSingle has passed such a subqueue
+		return best.Before(candidate{t}) && keepsOrder && p.isOpen(sub)
 	}
 	inQueue := func(sub *subqueue) bool { return len(sub.ready) > 0 && isPassed(sub, sub.best()) }
 	inKey := func(b *bucket) bool { return len(b.candidates) > 0 && isPassed(b.subqueue, b.best()) }

@@ -110,7 +110,7 @@ func (p *Placement) Next(fair bool) *Task {
 		return t
 	}
 	if p.hasRivalSide(t) {
-		t = p.nextOfSides(t, fair)
+		t = p.nextOfSides(t, fair, p.isOpen)
 	}
 	if p.hasRivalOwner(t) {
 		t = p.nextOfOwners(t, fair)

@@ -61,9 +61,10 @@ func (p *Placement) hasRivalSide(t *Task) bool {
 	return all > p.sides[own].candidates
 }
 
-// nextOfSides returns the candidate whose turn it is. Without sides, first would be next.
-func (p *Placement) nextOfSides(first *Task, fair bool) *Task {
-	mayPass := func(sub *subqueue) bool { return p.isOpen(sub) && p.keepsQueueOrder(sub, first) }
+// nextOfSides returns the candidate whose turn it is. Without sides, first would be next. Only the
+// subqueues that isOpen accepts compete.
+func (p *Placement) nextOfSides(first *Task, fair bool, isOpen func(*subqueue) bool) *Task {
+	mayPass := func(sub *subqueue) bool { return isOpen(sub) && p.keepsQueueOrder(sub, first) }
 	best := first
 	for s := Awaited; s < sides; s++ {
 		if s == first.Side() {
@@ -71,7 +72,7 @@ func (p *Placement) nextOfSides(first *Task, fair bool) *Task {
 		}
 		t := p.nextOf(&p.sides[s].owner, first.priority, fair, mayPass)
 		if t != nil && p.firstOfKey(t) != t { // the rest of its side need not wait for that key
-			t = cmp.Or(p.firstWithoutKey(s, first.priority), t)
+			t = cmp.Or(p.firstWithoutKey(s, first.priority, isOpen), t)
 		}
 		if t != nil && t.shares().ofSide.turnBefore(t, best.shares().ofSide, best) {
 			best = t
@@ -108,7 +109,7 @@ func (p *Placement) firstOfKey(t *Task) *Task {
 
 // firstWithoutKey returns the earliest candidate of a side that has the priority, no key, and no
 // limit of its queue, or nil. Candidates with other keys need no such help, because keys take turns.
-func (p *Placement) firstWithoutKey(s Side, priority int32) *Task {
+func (p *Placement) firstWithoutKey(s Side, priority int32, isOpen func(*subqueue) bool) *Task {
 	var first *Task
 	for _, sub := range p.sides[s].subqueues {
 		b := p.buckets[bucketKey{subqueue: sub}]
@@ -117,7 +118,7 @@ func (p *Placement) firstWithoutKey(s Side, priority int32) *Task {
 		}
 		t := b.best().Task
 		isEarliest := first == nil || t.place.Before(first.place)
-		if t.priority == priority && isEarliest && p.isOpen(sub) {
+		if t.priority == priority && isEarliest && isOpen(sub) {
 			first = t
 		}
 	}
