@@ -127,10 +127,17 @@ func (p *Placement) openBucket(at subqueueKey, k *key) *bucket {
 
 // removeEmptyBucket removes a bucket without live tasks, and everything that is empty without it.
 func (p *Placement) removeEmptyBucket(b *bucket) {
-	sub := b.subqueue
-	if b.tasks > 0 || b == p.defaultBucket {
-		return
+	switch {
+	case b.tasks > 0, b == p.defaultBucket:
+	case p.mayBeSpare(b):
+		p.addSpareBucket(b)
+	default:
+		p.removeBucket(b)
 	}
+}
+
+func (p *Placement) removeBucket(b *bucket) {
+	sub := b.subqueue
 	delete(p.buckets, bucketKey{sub, b.key})
 	if k := b.key; k != nil {
 		*k.listFor(sub) = without(*k.listFor(sub), b)
@@ -155,6 +162,35 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 		sub.queue.subqueues = without(sub.queue.subqueues, sub)
 		p.removeEmptyNeedsSet(sub.needs)
 		p.removeIdleQueue(sub.queue)
+	}
+}
+
+// maxSpareBuckets is the number of tokens whose bucket of ordinary single tasks stays while it is empty.
+// A client that submits one task after the other would otherwise allocate a bucket, a subqueue, a share
+// and an owner for each task.
+const maxSpareBuckets = 16
+
+// mayBeSpare reports whether an empty bucket can stay. A Placement that was just loaded lacks that
+// bucket, so it must change no decision. That holds while nobody takes turns, and its share remembers none.
+func (p *Placement) mayBeSpare(b *bucket) bool {
+	ofOwner := b.subqueue.share.ofOwner
+	ordinary := p.defaultBucket.subqueue.key()
+	ordinary.share = shares{ofOwner: ofOwner, role: Single}
+	return p.ofJobsAndLoops == 0 && b.key == nil && b.subqueue.key() == ordinary && ofOwner.Served == 0
+}
+
+func (p *Placement) addSpareBucket(b *bucket) {
+	p.spareBuckets = append(without(p.spareBuckets, b), b)
+	p.limitSpareBuckets(maxSpareBuckets)
+}
+
+// limitSpareBuckets gives up the oldest spare buckets. Those that have tasks again become ordinary ones.
+func (p *Placement) limitSpareBuckets(limit int) {
+	for len(p.spareBuckets) > limit {
+		if b := p.spareBuckets[0]; b.tasks == 0 {
+			p.removeBucket(b)
+		}
+		p.spareBuckets = slices.Delete(p.spareBuckets, 0, 1)
 	}
 }
 

@@ -44,6 +44,7 @@ type Placement struct {
 	subqueues      map[subqueueKey]*subqueue
 	buckets        map[bucketKey]*bucket
 	defaultBucket  *bucket              // bucket of tasks without needs, queue and key
+	spareBuckets   []*bucket            // the oldest first; see maxSpareBuckets
 	needsSets      map[string]*needsSet // by needsKey
 	needsList      []*needsSet          // the same in the order of creation
 	spareSets      []*needsSet          // sets without tasks, the oldest first; see maxSpareSets

@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -189,5 +190,44 @@ func TestNoAllocations(t *testing.T) {
 		if n > 0 {
 			t.Errorf("%+v: %v allocations for a task", d, n)
 		}
+	}
+}
+
+// passSingle runs a single task of an owner from its arrival to its end.
+func passSingle(p *Placement, x *Task, owner string) {
+	p.Join(x, Demand{Turns: Turns{OfOwner: Share{Owner: owner}, Role: Single}})
+	p.Enqueue(x, 0, Place{Order: 1})
+	b := Booking{Task: x, Worker: p.Take(p.Next(true), Preference{})}
+	p.Book(b)
+	p.Release(b, 1)
+	p.Leave(x)
+}
+
+func TestSingleTasksInSequenceNeedNoMemory(t *testing.T) {
+	p := New(newMemoryStore())
+	addWorker(p, "w", Capacity{Slots: 1})
+	var x Task
+	n := testing.AllocsPerRun(100, func() {
+		passSingle(p, &x, "ann")
+		passSingle(p, &x, "bob")
+	})
+	if n > 0 {
+		t.Errorf("%v allocations for two tasks", n)
+	}
+}
+
+func TestFormerOwnersAreFewAndNoRivals(t *testing.T) {
+	p := New(newMemoryStore())
+	addWorker(p, "w", Capacity{Slots: 1})
+	for i := range 2 * maxSpareBuckets {
+		passSingle(p, &Task{}, strings.Repeat("a", i+1))
+	}
+	if len(p.owners) > maxSpareBuckets {
+		t.Errorf("%d owners remain", len(p.owners))
+	}
+	ofJob := addTask(p, 1, Demand{Turns: Turns{OfOwner: Share{Owner: "bob"}}})
+	hasRival := p.TakesTurns(ofJob)
+	if hasRival || len(p.shares) != 1 {
+		t.Errorf("a job alone takes turns: %t, among %d shares", hasRival, len(p.shares))
 	}
 }

@@ -89,6 +89,7 @@ func (p *Placement) joinShares(sub *subqueue) {
 		p.singles.subqueues = append(p.singles.subqueues, sub)
 	case sub.share.ofOwner != nil:
 		p.ofJobsAndLoops++
+		p.limitSpareBuckets(0) // their owners would count as rivals
 	}
 }
 
