@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"strings"
 
 	"farm/internal/work/source"
@@ -111,7 +112,23 @@ func (s *State) updateSide(t *TaskRecord) {
 
 // beginSides derives the shares of the live tasks again, when the farm has reached a level that changes them.
 func (s *State) beginSides() {
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return s.Level >= commonTurns || t.callsMethod() }) {
+	mayChange := func(t *TaskRecord) bool {
+		keepsShares := s.Level < commonTurns || s.jobs.open[t.Job].hasToken()
+		return t.callsMethod() || !keepsShares
+	}
+	tasks := s.live.where(mayChange)
+	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones without sorting.
+	var candidates []*TaskRecord
+	for _, t := range slices.Backward(tasks) {
+		if t.placing.IsCandidate() {
+			candidates = append(candidates, t)
+			s.placement.Dequeue(&t.placing)
+		}
+	}
+	for _, t := range tasks {
 		s.updateSide(t)
+	}
+	for _, t := range slices.Backward(candidates) {
+		s.placement.Requeue(&t.placing)
 	}
 }

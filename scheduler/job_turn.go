@@ -33,9 +33,12 @@ const (
 	noToken   = "no token"
 )
 
+// hasToken reports whether a job takes turns for a token. j can be nil.
+func (j *Job) hasToken() bool { return j != nil && j.By != "" }
+
 // turnsOf returns the turns that a task takes for the token of its job. j can be nil.
 func (j *Job) turnsOf(t *TaskRecord, level uint64) placement.Turns {
-	if j == nil || j.By == "" || level < fairTokens {
+	if !j.hasToken() || level < fairTokens {
 		return placement.Turns{}
 	}
 	s := placement.Share{Owner: j.By, Queue: t.Options.queue()}
@@ -52,7 +55,7 @@ func (t *TaskRecord) turnsIn(side placement.Side, j *Job, x *stepRecord, level u
 	switch {
 	case level < commonTurns:
 		return placement.Turns{OfSide: t.shareIn(side)}
-	case j != nil && j.By != "" && side == 0:
+	case j.hasToken() && side == 0:
 		return j.turnsOf(t, level)
 	case x.hasBegunWith(t):
 		return placement.Turns{OfOwner: t.shareOf(loopOwner + x.id), Role: placement.OfLoop}

@@ -149,6 +149,9 @@ func (p *Placement) Enqueue(t *Task, priority int32, place Place) {
 	}
 }
 
+// Requeue undoes Dequeue.
+func (p *Placement) Requeue(t *Task) { p.Enqueue(t, t.priority, t.place) }
+
 // Dequeue is the opposite of Enqueue. It does nothing if the task is no candidate.
 func (p *Placement) Dequeue(t *Task) {
 	if !t.IsCandidate() {
