@@ -45,13 +45,14 @@ type history struct {
 	eventCount int
 	edit       func(Command) // changes each command before it is applied, or is nil
 
-	promises   []promise
-	faults     []fault         // the first of each kind
-	answers    []Code          // to the commands of the current action
-	used       []string        // features in the next command
-	tookEffect map[string]bool // by action and feature
-	tracing    bool
-	trace      []string
+	promises       []promise
+	orderAtUpgrade uint64
+	faults         []fault         // the first of each kind
+	answers        []Code          // to the commands of the current action
+	used           []string        // features in the next command
+	tookEffect     map[string]bool // by action and feature
+	tracing        bool
+	trace          []string
 
 	hasStretches, hasChangingWorkers bool // see changingWorkers
 }
@@ -152,7 +153,7 @@ func (h *history) upgrade() bool {
 		return false
 	}
 	h.do(&RaiseLevel{Level: h.level})
-	h.promises = newPromises()
+	h.promises, h.orderAtUpgrade = newPromises(), h.s.Order
 	return true
 }
 

@@ -169,6 +169,10 @@ func (w *stretchWatch) follow(h *history, e *event) {
 	}
 }
 
+// isOfWatchedStretch reports whether a draft belongs to a stretch that has begun since the promises hold.
+// The number of a stretch is the Order at its beginning.
+func (h *history) isOfWatchedStretch(d Draft) bool { return d.Stretch > h.orderAtUpgrade }
+
 func (w *stretchWatch) find(number uint64) *watchedStretch {
 	for _, k := range w.open {
 		if k.number == number {
@@ -188,7 +192,7 @@ func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
 			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
 		}
 	}
-	if d.Stretch == 0 {
+	if !h.isOfWatchedStretch(d) {
 		return
 	}
 	k := w.find(d.Stretch)
@@ -218,7 +222,7 @@ func versionOf(h *history, name string) uint64 {
 func (w *stretchWatch) followEnd(h *history, t *TaskRecord, c Command) {
 	d := h.drafts[attemptOf(t)]
 	report, isReport := c.(*Complete)
-	if t.State != Succeeded || d.Stretch == 0 || !isReport || report.Task != t.ID {
+	if t.State != Succeeded || !h.isOfWatchedStretch(d) || !isReport || report.Task != t.ID {
 		return
 	}
 	k := w.find(d.Stretch)

@@ -40,8 +40,9 @@ var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnS
 const maxSearched = 1000
 
 func TestGeneratedHistories(t *testing.T) {
-	const staleRate = 9002566 // a task was said to wait for a rate that had long allowed it
-	for _, seed := range slices.AppendSeq([]uint64{staleRate}, seeds.Range(150, 700)) {
+	const staleRate = 9002566     // a task was said to wait for a rate that had long allowed it
+	const upgradeInStretch = 1482 // the promises miss the beginning of that stretch
+	for _, seed := range slices.AppendSeq([]uint64{staleRate, upgradeInStretch}, seeds.Range(150, 700)) {
 		p := newPlan(seed)
 		if h := p.play(NewestLevel); len(h.faults) > 0 {
 			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
