@@ -6,7 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"testing"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/work/waiting"
 	. "farm/scheduler"
 )
@@ -179,6 +181,18 @@ func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*Task
 		}
 		if hasClaim {
 			u.passed[t.Order] = append(turns, winner.share)
+		}
+	}
+}
+
+// The mixed histories give loops no scarce workers and no resources, because turns then change the
+// order. A loop that is alone has no rival, so it must run as at the older level.
+func TestGeneratedLoopAloneKeepsItsOrder(t *testing.T) {
+	alone := &subject{name: "a loop alone", isPure: true, frequent: []string{"loop", "scarce workers", "resources", "message",
+		"message with options", "resumption", "prepared namespaces", "failure", "stop a loop", "lose a worker", "secured farm"}}
+	for seed := range seeds.Range(20, 200) {
+		if c := level11.check(t, newPlanAbout(alone, seed)); !c.isComplete {
+			t.Errorf("seed %d has the differences %v", seed, c.differences)
 		}
 	}
 }
