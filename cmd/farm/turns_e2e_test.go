@@ -33,6 +33,7 @@ func TestWaitingWorkNamesItsCause(t *testing.T) {
 	await(t, "the cause of the wait", func() bool { return strings.Contains(admin.want(0, "", "task", "show", "sim"), cause) })
 	admin.want(0, "problem: loop sim does not continue: "+cause, "status")
 	admin.want(0, `"problem":"`+cause, "status", "--json")
+	admin.want(0, `"kind":"round"`, "status", "--json")
 	for _, args := range [][]string{{"task", "show", "sim"}, {"status"}, {"status", "--json"}} {
 		if out := guest.want(0, "runs another job", args...); strings.Contains(out, "fits") {
 			t.Errorf("farm %q names a job that the token may not see: %s", args, out)

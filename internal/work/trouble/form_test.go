@@ -68,6 +68,9 @@ var furtherProblems = []func(*Facts){
 	func(f *Facts) {
 		f.Loops = []*api.Step{{Id: "heat", Problem: "task a waits in farm.Wait; if it needs them, cancel the waiting tasks"}}
 	},
+	func(f *Facts) {
+		f.Loops, f.RoundWaits = []*api.Step{{Id: "heat"}}, map[string]string{"heat": "round 2 waits for worker w, which runs job j"}
+	},
 	func(f *Facts) { f.ExpiredFailures = map[string]ExpiredFailures{"q": {Count: 2, Last: "pay"}} },
 	func(f *Facts) { f.Status.Retention = &api.Retention{Queues: []*api.QueueRetention{{}}} },
 	func(f *Facts) {

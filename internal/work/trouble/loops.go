@@ -12,8 +12,8 @@ import (
 // problemLosses is the number of lost stretches in a row that are a problem.
 const problemLosses = 3
 
-// loops finds the loops that do not continue by themselves, or only when a limit has passed, and the
-// loops that keep repeating their rounds.
+// loops finds the loops that do not continue by themselves, or only when a limit has passed, the
+// loops that keep repeating their rounds, and the loops that wait for other work.
 func (f *finder) loops() {
 	for _, l := range f.Loops {
 		show := see("farm task show " + l.Id)
@@ -23,6 +23,10 @@ func (f *finder) loops() {
 		case keepsLosing(l):
 			const text = "loop %s has lost its unstored rounds %d times in a row: %s"
 			f.add(Loop, l.Id, show, text, l.Id, l.LossesInRow, withoutAdvice(l.LastLoss))
+		}
+		// This wait ends by itself and is common on a busy farm, so it has a kind for which no alert fires.
+		if wait := f.RoundWaits[l.Id]; wait != "" && l.Problem == "" {
+			f.add(Round, l.Id, show, "loop %s does not continue: %s", l.Id, withoutAdvice(wait))
 		}
 	}
 }

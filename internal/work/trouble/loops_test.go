@@ -29,3 +29,21 @@ func TestThreeLossesInARowAreAProblem(t *testing.T) {
 		}
 	}
 }
+
+// An alert fires for the kind loop. A wait must neither cause nor hide it.
+func TestWaitingRoundHasItsOwnKind(t *testing.T) {
+	for want, l := range map[string]*api.Step{
+		"round ":      {},
+		"loop ":       {Problem: "a task of round 2 has failed or was cancelled"},
+		"loop round ": {State: "running", StoreEvery: 1, LossesInRow: 3},
+	} {
+		l.Id = "heat"
+		got := ""
+		for _, p := range Find(Facts{Loops: []*api.Step{l}, RoundWaits: map[string]string{"heat": "round 2 waits for worker w"}}) {
+			got += p.Kind + " "
+		}
+		if got != want {
+			t.Errorf("the kinds are %q, want %q", got, want)
+		}
+	}
+}

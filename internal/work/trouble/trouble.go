@@ -31,6 +31,7 @@ const (
 	Token    Kind = "token"    // the token of a schedule, worker or caller expires soon
 	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
 	Loop     Kind = "loop"     // a loop has failed, or cannot submit its cells
+	Round    Kind = "round"    // the round of a loop waits for other work
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
 	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
 	Reads    Kind = "reads"    // reads of a deployment keep timing out, or have no worker
@@ -40,7 +41,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Loop, Slow, Slots, Reads, Retrying, Failed, Lost}
+var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Loop, Round, Slow, Slots, Reads, Retrying, Failed, Lost}
 
 // The points at which a state becomes a problem.
 const (
@@ -63,6 +64,8 @@ type Facts struct {
 	Backlog   string            // describes the largest part of the account of memory
 	Schedules []*api.Schedule
 	Loops     []*api.Step
+	// RoundWaits says by the ID of a loop for which other work its round waits.
+	RoundWaits map[string]string
 	// LargestLoops has the loops with the most files first, also finished ones. It is empty unless LacksSpace.
 	LargestLoops []*api.Step
 	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks

@@ -40,9 +40,11 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.Shortages = shortages(s, limited, attached)
 		f.Reads = n.dispatch.Reads.Problems(s, limited, time.Now())
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
-		loops := apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s)
-		addWaits(loops, s, limited, f.Now-s.Shift)
-		f.Loops = loops.GetLoops().GetLoops()
+		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
+		f.RoundWaits = map[string]string{}
+		for _, loop := range f.Loops {
+			f.RoundWaits[loop.Id] = s.WaitReasons().OfRound(loop.Id, limited, f.Now-s.Shift)
+		}
 		if trouble.LacksSpace(v, f.Limits) {
 			f.LargestLoops = apiconv.LargestLoops(s, limited, trouble.NamedLoops)
 		}
