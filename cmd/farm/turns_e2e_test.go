@@ -27,6 +27,8 @@ func TestWaitingWorkNamesItsCause(t *testing.T) {
 	admin.want(0, "", "submit", "--detach", "--id", "prompt", "-c", "1")
 	admin.want(0, "behind job fits of the same token, which only a higher --priority passes", "task", "show", "prompt")
 	admin.want(0, "", "task", "cancel", "prompt")
+	admin.want(0, "", "map", "--detach", "--id", "later", "--grid", "n=1..2", "--call", "Fit", code)
+	admin.want(0, "behind job fits of the same token", "job", "show", "--json", "later")
 
 	guest.want(0, "", "exec", "--detach", "--id", "sim", "--rounds", "9", "c0", "n++")
 	const cause = "round 1 waits for worker n1, which runs job fits"

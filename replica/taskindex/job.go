@@ -78,7 +78,22 @@ func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.
 			j.Rate = recentRate(j.Rate, live.running, typical[j.Id])
 		}
 	}
+	r.step(func(s *scheduler.State) {
+		for _, j := range jobs {
+			nameWorkAhead(j.Waiting, s, token)
+		}
+	})
 	return r.err
+}
+
+// nameWorkAhead adds to the wait for a busy worker which work the job cannot pass. w can be nil.
+func nameWorkAhead(w *api.JobWait, s *scheduler.State, token *scheduler.Token) {
+	if w.GetCause() != string(waiting.Busy) || !s.IsLive(w.Task) {
+		return
+	}
+	if t := s.Task(w.Task); t.State == scheduler.Queued { // the census can be older than the state
+		w.Text = cmp.Or(s.WaitReasons().OfTask(t, token, 0), w.Text)
+	}
 }
 
 // recentRate returns the inputs per second of a running job, given its pace and the typical time of its
