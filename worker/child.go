@@ -166,6 +166,9 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		resp := runRequest(ctx, e, req)
 		c.requestEnded()
 		cancel()
+		if req.mustCollect && resp.keeps {
+			gauge.Collect()
+		}
 		resp.allocated = gauge.End()
 		resp.held = gauge.Held()
 		hasLoadedDraft := resp.keeps && len(req.delta.Put) > 0

@@ -41,7 +41,7 @@ func (c *child) newDraftRequest() *request {
 	if !c.keeps {
 		req := newRequest(a)
 		c.keeps = e.mayKeep(c, a)
-		req.mayKeep = c.keeps
+		req.mayKeep, req.mustCollect = c.keeps, c.keeps && e.Agent.MustCollect(a.Attempt)
 		return req
 	}
 	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
@@ -50,7 +50,7 @@ func (c *child) newDraftRequest() *request {
 		return &request{kind: encodeDraft, namespace: a.Namespace.Name, mayRenumber: a.Assign.MayRenumber}
 	}
 	req := newRequest(a)
-	req.mayKeep = true
+	req.mayKeep, req.mustCollect = true, e.Agent.MustCollect(a.Attempt)
 	return req
 }
 

@@ -63,6 +63,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 		a.Unstart()
 	default:
 		report.Process, report.Kept, report.Held = c, c.keeps, c.held
+		report.Resident = c.process.meter.Growth()
 		e.report(c, a, report, res)
 	}
 	if c.keeps && c.isAbandoned() {

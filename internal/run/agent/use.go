@@ -61,3 +61,6 @@ func (g *Agent) SetShortages(list []*api.SlotShortage) {
 func noticeable(told, is, least int64) bool {
 	return max(is-told, told-is) > max(told/10, least) || is == 0 && told != 0
 }
+
+// MustCollect is attempts.Tracker.MustCollect. The caller must hold the lock.
+func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }

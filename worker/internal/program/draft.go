@@ -28,6 +28,7 @@ import (
 type draftCall struct {
 	hasKeeper bool // the items lack changes, so no other process may run the call
 	mayKeep   bool
+	collects  bool // see attempts.Tracker.MustCollect
 	encodes   bool // the keeper encodes, and runs no method
 	kept      bool // the method has succeeded, and the process has not encoded its changes
 }
@@ -54,6 +55,7 @@ func (x *execution) planKeeping() {
 		x.dropIdle((*process).isAbandoned)
 	}
 	x.method.mayKeep = !x.method.encodes && x.attempt.MayKeep() && (x.method.hasKeeper || x.hasPlaceForKeeper())
+	x.method.collects = x.method.mayKeep && x.Agent.MustCollect(x.attempt.Attempt)
 }
 
 // hasPlaceForKeeper reports whether the pool has room for a further keeper, because the end of a keeper
@@ -102,6 +104,7 @@ func (c *exchange) planDraft() error {
 	m.kept = false
 	request.Encode = m.encodes
 	request.Keep = m.mayKeep && c.canKeep
+	request.Collect = request.Keep && m.collects
 	return nil
 }
 

@@ -288,6 +288,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 		c.VotesToStop = x.method.votesToStop
 		x.subtasks.addTo(c)
 		report.Process, report.Kept, report.Held = x.process, x.method.kept, x.process.heldBytes
+		report.Resident = x.process.meter.Growth()
 		if !c.Removes {
 			x.method.addChanges(&report, x.process.receiver)
 		}

@@ -97,6 +97,9 @@ func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.floor + m.unread }
 
+// Growth returns the part of Resident that an unused child did not have.
+func (m *Meter) Growth() int64 { return max(m.Resident()-m.Fresh.Resident, 0) }
+
 // Remains returns the bytes that ended attempts have mapped.
 func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
 

@@ -191,3 +191,14 @@ func (g *Gauge) Tidy() {
 	debug.FreeOSMemory()
 	g.measured = min(g.measured, g.read().inUse)
 }
+
+// Collect measures the process exactly and returns its garbage, unless it has hardly more memory than
+// at its last measurement.
+func (g *Gauge) Collect() {
+	const toleratedPart, toleratedBytes = 16, 1 << 20
+	if g.read().retained <= g.measured+g.Held()/toleratedPart+toleratedBytes {
+		return
+	}
+	debug.FreeOSMemory()
+	g.measured = g.read().inUse
+}

@@ -203,9 +203,10 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	d.tasks++
 	d.keeper, d.used = nil, t.now
 	if r.Kept {
-		d.keeper, ns.held = r.Process, r.Held
+		d.keeper = r.Process
+		ns.memory.record(r, keeper == nil)
 	} else if !a.stores {
-		ns.held = 0
+		ns.memory = keeperMemory{}
 	}
 	t.addToDraft(ns, r.takeChanges())
 	if a.stores {
@@ -218,6 +219,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 func (t *Tracker) Encoded(a *Attempt, keeper Process, changes ItemDelta, now time.Time) {
 	if d := a.Namespace.draft; d != nil && d.keeper == keeper {
 		d.keeper, d.encodes, d.storing = nil, true, a.stores
+		a.Namespace.memory.encoded = a.Namespace.memory.held
 		t.addToDraft(a.Namespace, changes)
 	}
 	t.Unstart(a, now)

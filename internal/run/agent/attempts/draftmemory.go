@@ -49,21 +49,23 @@ func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	case !a.mayRepeat:
 		u.Foreign += min(resident, booked)
 	case a.Keeper() != nil && !a.stores:
-		u.Rounds += min(max(resident-a.Namespace.held, 0), booked)
+		u.Rounds += min(max(resident-a.Namespace.memory.held, 0), booked)
 	}
 }
 
 // draftBytes is the memory of one namespace that stretches use, or of all of them.
 type draftBytes struct {
-	all    int64 // variables, also between two stretches
-	open   int64 // the part in open drafts
-	pinned int64 // items of open drafts that only this worker has
+	all        int64 // variables, also between two stretches
+	open       int64 // the part in open drafts
+	pinned     int64 // items of open drafts that only this worker has
+	unmeasured int64 // further memory of their keepers, see draftgrowth.go
 }
 
 func (b *draftBytes) add(other draftBytes, sign int64) {
 	b.all += sign * other.all
 	b.open += sign * other.open
 	b.pinned += sign * other.pinned
+	b.unmeasured += sign * other.unmeasured
 }
 
 // draftMemory is the part of a Tracker that limits its drafts.
@@ -115,13 +117,9 @@ func (ns *CachedNamespace) inStretches() bool { return ns.member != nil }
 func (d *draftMemory) removeMember(ns *CachedNamespace) {
 	if ns.inStretches() {
 		d.members.Remove(ns.member)
-		ns.member, ns.held = nil, 0
+		ns.member, ns.memory = nil, keeperMemory{}
 	}
 }
-
-// variableBytes estimates the size of the variables. The items of a keeper lag behind, and maps
-// take much more memory than their items.
-func (ns *CachedNamespace) variableBytes() int64 { return max(ns.ItemBytes, ns.held/2) }
 
 // measureDraft returns the memory of a namespace in stretches, and the bytes that its large items lack.
 func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
@@ -141,7 +139,7 @@ func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
 		}
 	}
 	if isOpen {
-		b.open = b.all
+		b.open, b.unmeasured = b.all, ns.unmeasuredBytes()
 	}
 	if isOpen && !ns.draft.storing {
 		b.pinned = pinned

@@ -41,8 +41,8 @@ type CachedNamespace struct {
 
 	// See draftmemory.go.
 	member       *list.Element // in draftMemory.members, or nil
-	held         int64         // memory that its last keeper has measured, in bytes
-	countedDraft draftBytes    // as counted in Tracker.drafts
+	memory       keeperMemory
+	countedDraft draftBytes // as counted in Tracker.drafts
 
 	queue     []*Attempt // waiting attempts, in the leader's order
 	running   *Attempt

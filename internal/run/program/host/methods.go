@@ -93,6 +93,9 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	}
 	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
 	resp.Lendable = setting.Borrows && req.Method.Object != 0 && !object.hasCaches()
+	if req.Method.Collect && object.gauge != nil {
+		object.gauge.Collect()
+	}
 	object.measure()
 	dirty := s.checkFolder(task, true)
 	resp.Spent = !quiet || s.leftBehind(dirty, true)

@@ -41,6 +41,8 @@ type Method struct {
 	// Keep asks the process to send no changes after a successful call, unless it is then spent. The
 	// next request that lacks Keep sends them. Encode does only that, and calls no method. Encode needs Current.
 	Keep, Encode bool
+	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure itself.
+	Collect bool
 
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool
@@ -114,12 +116,18 @@ const (
 	encodeMark = 31
 )
 
+// collectMark stands for Method.Collect. It follows all marks of release 0.10, whose programs ignore it.
+const collectMark = 32
+
 func (m *Method) appendDraft(b []byte) []byte {
 	if m != nil && m.Keep {
 		b = append(b, keepMark)
 	}
 	if m != nil && m.Encode {
 		b = append(b, encodeMark)
+	}
+	if m != nil && m.Collect {
+		b = append(b, collectMark)
 	}
 	return b
 }

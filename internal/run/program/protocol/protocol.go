@@ -260,6 +260,7 @@ func ReadRequest(body []byte) (*Request, error) {
 		r.Method.Read = skipMark(in, readMark)
 		r.Method.Keep = skipMark(in, keepMark)
 		r.Method.Encode = skipMark(in, encodeMark)
+		r.Method.Collect = skipMark(in, collectMark)
 	}
 	return r, in.Err()
 }

@@ -1,0 +1,45 @@
+package attempts
+
+// A keeper encodes nothing until the store, so only its memory shows that its variables grow. But a
+// process cannot tell growth from garbage without a collection, and that takes time. So the tracker
+// assumes the worst: all memory that a keeper has not measured could be new variables. If these would
+// not fit, each keeper collects its garbage after its next task, and measures itself exactly.
+//
+// For example, a worker with 1,000 MiB permits 450 MiB of variables, and a loop has 400 MiB. Its keepers
+// collect once they have 50 MiB more than they have measured. Garbage then goes back to the system.
+// Real growth shows in Report.Held, and nameShortage makes the loop store.
+
+// keeperMemory is the memory of the last keeper of a namespace, in bytes.
+type keeperMemory struct {
+	held     int64 // as in Report
+	resident int64 // as in Report
+	encoded  int64 // held at the last time when the items had all variables
+}
+
+// MustCollect reports whether the keeper of an attempt must collect its garbage after the task. The
+// first task of a draft always does, because growth counts from its measurement.
+func (t *Tracker) MustCollect(a *Attempt) bool {
+	mayExceed := t.Limits.Offered > 0 && t.drafts.open+t.drafts.unmeasured > t.variableLimit()
+	return a.Keeper() == nil || mayExceed
+}
+
+// record follows the report of a task whose process has kept its changes.
+func (m *keeperMemory) record(r *Report, isNewKeeper bool) {
+	m.held, m.resident = r.Held, r.Resident
+	if isNewKeeper {
+		m.encoded = r.Held
+	}
+}
+
+// variableBytes estimates the size of the variables. A keeper has the old ones twice, and maps take
+// much more memory than their items. It has the new ones only once, until the store.
+func (ns *CachedNamespace) variableBytes() int64 {
+	m := ns.memory
+	old := min(m.held, max(m.encoded, 2*ns.ItemBytes))
+	return max(ns.ItemBytes, old/2) + m.held - old
+}
+
+// unmeasuredBytes returns the memory of the keeper that is either garbage or growth.
+func (ns *CachedNamespace) unmeasuredBytes() int64 {
+	return max(ns.memory.resident-max(ns.memory.held, 2*ns.ItemBytes), 0)
+}
