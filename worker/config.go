@@ -42,6 +42,9 @@ const (
 	draftsPart    = 2
 )
 
+// draftsPartOfMachine divides the memory of the machine to give what draftsPart yields without --own-memory.
+const draftsPartOfMachine = 3
+
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
 	// MemoryBytes is the memory of a child process while it runs a task that does not ask for memory, in
@@ -156,11 +159,16 @@ func (c Setup) draftLimits() attempts.DraftLimits {
 		l.OwnSetting = "its GOMEMLIMIT"
 	case source == offer.OwnSource:
 		l.OwnSetting = "its " + source
+		if machine := offer.Detect(); c.Memory > 0 {
+			l.AllowLoan(machine.Memory/draftsPartOfMachine, memoryOfProcess(machine.MemorySource))
+		}
 	default:
-		l.OwnSetting = "the memory of its process (" + source + ")"
+		l.OwnSetting = memoryOfProcess(source)
 	}
 	return l
 }
+
+func memoryOfProcess(source string) string { return "the memory of its process (" + source + ")" }
 
 func (c Setup) withDefaults() (Setup, error) {
 	if c.ID == "" || c.Dial == nil {

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/sandbox/confine"
@@ -266,13 +267,13 @@ func (e *cellExecutor) retireIdle() {
 
 // limitIdleMemory keeps idle children from exhausting the machine, because no attempt has booked
 // their memory. It ends the largest ones until the supplements of the others fit into the worker's
-// offer.
+// offer, less what the worker's own process has borrowed of it.
 //
 // While a running attempt has asked for memory, the rule is stricter. If attempts have booked 6 of
 // 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each. The
 // caller must hold the lock.
 func (e *cellExecutor) limitIdleMemory() {
-	free, size := e.cfg.Memory, func(c *child) int64 { return c.supplement }
+	free, size := e.cfg.Memory-budget.Borrowed(), func(c *child) int64 { return c.supplement }
 	if e.MemoryIsBooked() {
 		free = e.Agent.FreeMemory()
 		size = func(c *child) int64 {

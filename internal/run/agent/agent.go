@@ -86,12 +86,13 @@ type Agent struct {
 	use       *api.Use // as the leader knows it; nil before the first change
 	uses      map[kinds.Name]kindUse
 	booked    map[kinds.Name]attempts.BookedUse
-	running   int  // slots with an attempt
-	pooled    int  // the part that belongs to deployments, see pools.go
-	withheld  int  // slots that executors occupy without an attempt
-	held      int  // running attempts whose code has ended, see Hold
-	resized   bool // the leader has been told another number of slots
-	lastBegun bool // see StartNoMore
+	loan      int64 // bytes that followLoan has borrowed
+	running   int   // slots with an attempt
+	pooled    int   // the part that belongs to deployments, see pools.go
+	withheld  int   // slots that executors occupy without an attempt
+	held      int   // running attempts whose code has ended, see Hold
+	resized   bool  // the leader has been told another number of slots
+	lastBegun bool  // see StartNoMore
 	isolation string
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one

@@ -16,6 +16,7 @@ import (
 // caller must hold the lock.
 func (g *Agent) Dispatch() {
 	g.tracker.Evict(g.cfg.CacheBytes)
+	g.followLoan()
 	g.startReads() // first, because the end of their turn lets a call start
 	g.startAttempts()
 	for _, p := range g.tracker.Pools() {

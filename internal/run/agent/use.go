@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/base/sys/budget"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 )
@@ -64,3 +65,11 @@ func noticeable(told, is, least int64) bool {
 
 // MustCollect is attempts.Tracker.MustCollect. The caller must hold the lock.
 func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }
+
+// followLoan adapts the memory limit of the process to the loan for drafts. The caller must hold the lock.
+func (g *Agent) followLoan() {
+	if loan := g.tracker.Loan(); loan != g.loan {
+		budget.Borrow(loan - g.loan)
+		g.loan = loan
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/resources"
 	"farm/internal/resources/offer"
@@ -102,6 +103,7 @@ type memoryLimits struct {
 // check refuses an allocation unless it fits into the heap twice, because unchecked small allocations accompany a large one.
 func (l memoryLimits) check(size int64) *headroom.Error {
 	const widePart = 64 // of the mapped memory; a wider block must reuse the place of garbage
+	l.heap += budget.Borrowed()
 	isWide := l.mapped > 0 && size > l.mapped/widePart
 	if isWide || heapBytes("objects")+2*size > l.heap || !l.canPlace(size) {
 		runtime.GC()

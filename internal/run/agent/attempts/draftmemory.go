@@ -12,7 +12,7 @@ import (
 //     draftPercent of the memory that the worker offers, less what other tasks really use of their
 //     requests. A request that is only booked takes nothing away.
 //   - A draft without a keeper is in the items, and so in the worker's own process. These pinned
-//     bytes get DraftLimits.Own.
+//     bytes get DraftLimits.Own, and can borrow more (draftloan.go).
 //
 // The worker needs no third copy of a keeper's variables. If the cache is full, it sheds the chunks
 // that the farm has too, and fetches them again for a patch. A store passes through it in portions.
@@ -34,6 +34,9 @@ type DraftLimits struct {
 	Offered    int64  // the worker's --memory
 	Own        int64  // for pinned bytes
 	OwnSetting string // names the source of Own for the user
+
+	maxLoan     int64 // for pinned bytes beyond Own, see AllowLoan
+	loanSetting string
 }
 
 // BookedUse is the memory that running attempts really use of their requests, in bytes.
@@ -79,6 +82,7 @@ type draftMemory struct {
 	storeBytes  int64      // their variables
 	afterStores []*CachedNamespace
 	cacheBytes  int64 // as in the last call of Evict
+	borrowed    int64 // for pinned bytes beyond DraftLimits.Own
 
 	// The last stretch that the worker has given up for lack of memory.
 	lostStretch uint64
@@ -178,8 +182,8 @@ func (t *Tracker) lackOfOffer(bytes int64) string {
 }
 
 func (t *Tracker) lackOfOwnMemory() string {
-	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB",
-		t.drafts.pinned>>20, t.Limits.OwnSetting, t.Limits.Own>>20)
+	limit, setting := t.Limits.pinnedLimit()
+	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB", t.drafts.pinned>>20, setting, limit>>20)
 }
 
 // refuseIfFull gives up a stretch whose next draft would not fit. That stretch has only just begun.
@@ -195,10 +199,11 @@ func (t *Tracker) refuseIfFull(a *Attempt) {
 // relieve gives up the stretch with the largest draft if the worker cannot wait for a store: another
 // task uses the memory that it was promised, or the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
+	maxPinned, _ := t.Limits.pinnedLimit()
 	switch d := &t.drafts; {
 	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
 		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
-	case t.Limits.Own > 0 && d.pinned > t.Limits.Own+t.Limits.Own/3:
+	case maxPinned > 0 && d.pinned > maxPinned+maxPinned/3:
 		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
 	}
 }

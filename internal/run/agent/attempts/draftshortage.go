@@ -63,10 +63,11 @@ func (t *Tracker) measureRound(ns *CachedNamespace, place *api.StepPlace) int64 
 
 // shortageOf explains why stretches with so many bytes of variables do not fit, or returns "".
 func (t *Tracker) shortageOf(bytes int64) string {
-	switch l := t.Limits; {
-	case l.Offered > 0 && bytes > t.variableLimit():
+	maxPinned, _ := t.Limits.pinnedLimit()
+	switch {
+	case t.Limits.Offered > 0 && bytes > t.variableLimit():
 		return t.lackOfOffer(bytes)
-	case l.Own > 0 && t.drafts.pinned > l.Own:
+	case maxPinned > 0 && t.drafts.pinned > maxPinned:
 		return t.lackOfOwnMemory()
 	}
 	return ""

@@ -358,7 +358,9 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 func (t *Tracker) Evict(cacheBytes int64) {
 	t.drafts.cacheBytes = cacheBytes
 	t.relieve()
+	t.updateLoan()
 	t.MakeRoom(cacheBytes)
+	t.updateLoan()
 }
 
 // MakeRoom is like Evict, but only for the present moment.
@@ -366,7 +368,7 @@ func (t *Tracker) MakeRoom(cacheBytes int64) {
 	d := &t.drafts
 	limit := cacheBytes + d.pinned
 	if t.Limits.Own > 0 { // a store arrives in a frame, which is then copied
-		limit = min(limit, max(t.Limits.Own, cacheBytes)-2*d.storeBytes)
+		limit = min(limit, max(t.Limits.Own, cacheBytes)+d.borrowed-2*d.storeBytes)
 	}
 	t.limitMembers(limit)
 	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {

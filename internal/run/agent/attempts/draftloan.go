@@ -1,0 +1,44 @@
+package attempts
+
+// A worker cannot give a process to each of 1,000 small namespaces, so their drafts are pinned in its
+// own process. --own-memory can be too small for them, while the memory that the worker offers to
+// tasks is unused. So the process borrows from that offer. All variables count against the offer
+// anyway, wherever they are.
+//
+// For example, a node with --own-memory 1GiB has 341 MiB for pinned bytes. For 800 MiB of them, it
+// borrows about 480 MiB, and returns that after the store.
+
+// loanStep is the unit of a loan in bytes. Each change stops the process for a moment.
+const loanStep = 16 << 20
+
+// AllowLoan lets the worker's own process borrow from the offer. most is the limit for pinned bytes
+// that the system sets to this process, and setting names it.
+func (l *DraftLimits) AllowLoan(most int64, setting string) {
+	if offered := l.Offered * draftPercent / 100; offered <= most {
+		most, setting = offered, "its --memory"
+	}
+	if most > l.Own {
+		l.maxLoan, l.loanSetting = most-l.Own, setting
+	}
+}
+
+// pinnedLimit returns the limit for pinned bytes, and the setting that decides.
+func (l *DraftLimits) pinnedLimit() (bytes int64, setting string) {
+	if l.maxLoan > 0 {
+		return l.Own + l.maxLoan, l.loanSetting
+	}
+	return l.Own, l.OwnSetting
+}
+
+// Loan returns the bytes by which the worker's own process may exceed its limit. A third is for garbage.
+func (t *Tracker) Loan() int64 { return t.drafts.borrowed + t.drafts.borrowed/2 }
+
+// updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. A store
+// unpins a draft long before it leaves the process, so the loan falls only with the memory in use.
+func (t *Tracker) updateLoan() {
+	d := &t.drafts
+	beyondOwn := func(bytes int64) int64 { return max(bytes-t.Limits.Own+loanStep-1, 0) / loanStep * loanStep }
+	needed := beyondOwn(d.pinned + loanStep)
+	inUse := min(d.borrowed, beyondOwn(t.MemoryBytes))
+	d.borrowed = min(max(needed, inUse), t.Limits.maxLoan)
+}

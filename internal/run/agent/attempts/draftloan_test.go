@@ -1,0 +1,45 @@
+package attempts
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestPinnedDraftsBorrowFromTheOffer(t *testing.T) {
+	m := newMemoryTest(t)
+	m.Limits.Own = 17 * mib
+	m.Limits.AllowLoan(1<<30, "its machine")
+	m.Evict(mib)
+	if m.Loan() != 0 {
+		t.Errorf("without drafts, the loan is %d", m.Loan())
+	}
+	for i := range 4 {
+		m.wantShortage(m.pin(fmt.Sprint("a", i), 10*mib), "")
+		m.Evict(mib)
+	}
+	var stores []*Attempt
+	for i := range 4 {
+		name := fmt.Sprint("a", i)
+		m.next(name, true)
+		stores = append(stores, m.namespaces[name].unsettled...)
+	}
+	m.Evict(mib)
+	if got := m.Loan() / mib; got != 42 {
+		t.Errorf("during the store, the loan is %d MiB", got)
+	}
+	for _, a := range stores {
+		m.settle(a, 0)
+	}
+	m.Evict(mib)
+	if m.Loan() != 0 {
+		t.Errorf("after the store, the loan is %d", m.Loan())
+	}
+}
+
+func TestLoanEndsAtTheLimitOfTheMachine(t *testing.T) {
+	for most, want := range map[int64]string{20 * mib: "its --own-memory permits 30 MiB", 35 * mib: "its machine permits 35 MiB"} {
+		m := newMemoryTest(t)
+		m.Limits.AllowLoan(most, "its machine")
+		m.wantShortage(m.pin("a1", 36*mib), "its own process has 36 MiB of unstored variables, but "+want)
+	}
+}
