@@ -87,7 +87,7 @@ func refuseLargeValues() {
 	if m.Memory == 0 {
 		return
 	}
-	limits := memoryLimits{heap: heapLimit(m)}
+	limits := memoryLimits{heap: heapLimit(m), source: m.MemorySource}
 	if strings.HasPrefix(m.MemorySource, "ulimit") {
 		limits.mapped = m.Memory
 	}
@@ -96,8 +96,9 @@ func refuseLargeValues() {
 
 // memoryLimits decide about the large allocations of a node. They are in bytes.
 type memoryLimits struct {
-	heap   int64 // of all objects
-	mapped int64 // of the mapped memory, which ulimit counts even if it is free; 0 without such a limit
+	heap   int64  // of all objects
+	mapped int64  // of the mapped memory, which ulimit counts even if it is free; 0 without such a limit
+	source string // names the setting from which they follow
 }
 
 // check refuses an allocation unless it fits into the heap twice, because unchecked small allocations accompany a large one.
@@ -109,7 +110,8 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 		runtime.GC()
 	}
 	if needed := heapBytes("objects") + 2*size; needed > l.heap {
-		reason := fmt.Sprintf("with its other work it would need more than %d MiB, and it can use %d MiB", needed>>20, l.heap>>20)
+		reason := fmt.Sprintf("for %d MiB of values and its other work it would need more than %d MiB, but its limit (%s) leaves it %d MiB",
+			size>>20, needed>>20, l.source, l.heap>>20)
 		return &headroom.Error{Reason: reason, Missing: needed - l.heap}
 	}
 	if !l.canPlace(size) {

@@ -3,11 +3,13 @@ package node
 import (
 	"math"
 	"runtime/debug"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/resources/offer"
 )
@@ -53,4 +55,18 @@ func TestHeapLimitFollowsOtherMappings(t *testing.T) {
 			t.Errorf("the heap may have %d of the remaining %d MiB", limit>>20, (memory-stacks)>>20)
 		}
 	})
+}
+
+func TestRefusalNamesSizeLimitAndSetting(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
+	limits := memoryLimits{heap: 1 << 30, source: offer.OwnSource}
+	err := limits.check(1 << 30)
+	if err == nil || !strings.Contains(err.Reason, "for 1024 MiB of values") || !strings.Contains(err.Reason, "(--own-memory) leaves it 1024 MiB") {
+		t.Errorf("the refusal is %v", err)
+	}
+	budget.Borrow(8 << 30)
+	defer budget.Borrow(-8 << 30)
+	if err := limits.check(1 << 30); err != nil {
+		t.Errorf("with borrowed memory: %v", err)
+	}
 }

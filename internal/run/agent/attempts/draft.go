@@ -134,7 +134,7 @@ func (t *Tracker) admit(a *Attempt) bool {
 	}
 	t.recordInStretches(a)
 	if !a.InStretch() {
-		return true
+		return t.mayRunOrdinary(a)
 	}
 	t.refuseIfFull(a)
 	c := &api.Complete{Ending: api.Ending_DRAFT_LOST, Cause: t.whyLost(a)}

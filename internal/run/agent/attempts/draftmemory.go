@@ -78,7 +78,7 @@ type draftMemory struct {
 	// until releaseIdleMembers. A full cache asks for room after each task, and can have 200,000 others.
 	members list.List
 
-	stores      []*Attempt // that encode their drafts, or wait for the leader's answer
+	stores      []*Attempt // admitted by beginStore, until the leader's answer
 	storeBytes  int64      // their variables
 	afterStores []*CachedNamespace
 	cacheBytes  int64 // as in the last call of Evict
@@ -233,36 +233,6 @@ func (t *Tracker) loseStretch(stretch uint64, cause string) {
 			t.updateMemory(ns)
 		}
 	}
-}
-
-// mayEncode reports whether the store of a keeper fits into the cache beside the other stores.
-// Otherwise its namespace waits for one of them to end.
-func (t *Tracker) mayEncode(a *Attempt) bool {
-	d, bytes := &t.drafts, a.Namespace.variableBytes()
-	switch {
-	case a.storeBytes > 0: // it had to wait for a slot after all
-		return true
-	case len(d.stores) > 0 && d.storeBytes+bytes > d.cacheBytes:
-		d.afterStores = append(d.afterStores, a.Namespace)
-		return false
-	}
-	a.storeBytes = max(bytes, 1)
-	d.stores = append(d.stores, a)
-	d.storeBytes += a.storeBytes
-	t.Evict(d.cacheBytes)
-	return true
-}
-
-// endStore lets the waiting stores try again, after the end of an attempt that mayEncode has admitted.
-func (t *Tracker) endStore(a *Attempt) {
-	d := &t.drafts
-	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })
-	d.storeBytes -= a.storeBytes
-	a.storeBytes = 0
-	for _, ns := range d.afterStores {
-		t.enqueue(ns)
-	}
-	d.afterStores = nil
 }
 
 // limitMembers evicts the namespaces between two stretches whose processes do not fit beside the

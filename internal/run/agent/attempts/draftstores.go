@@ -1,0 +1,61 @@
+package attempts
+
+import "slices"
+
+// Each store passes through the worker's own process, and so does each task of an ordinary round. Large
+// ones take turns, because a worker that lacks memory after the code has run must give up the result.
+// A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
+
+// mayEncode reports whether the store of a keeper fits into the cache beside the other stores. It never
+// waits for ordinary rounds alone, because they can take longer than a drain.
+func (t *Tracker) mayEncode(a *Attempt) bool {
+	d, bytes := &t.drafts, a.Namespace.variableBytes()
+	mustWait := d.storeBytes+bytes > d.cacheBytes && slices.ContainsFunc(d.stores, (*Attempt).Stores)
+	return t.beginStore(a, bytes, mustWait)
+}
+
+// mayRunOrdinary reports whether an attempt outside a stretch can start. It limits only loops with
+// stretches, in namespaces of which the cache cannot hold two.
+//
+// The process has the old variables of all these tasks. To receive the changes of one task, it needs
+// twice their size as free memory. Its whole memory is twice DraftLimits.Own.
+func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
+	d, own, bytes := &t.drafts, t.Limits.Own, a.Namespace.ItemBytes
+	if !a.mayRepeat || own == 0 || bytes <= max(d.cacheBytes/2, LargeDraftBytes) {
+		return true
+	}
+	const otherUsesPart = 16
+	needed := d.storeBytes + bytes + 2*max(d.storeBytes, bytes)
+	mustWait := len(d.stores) > 0 && needed/2 > own-own/otherUsesPart
+	return t.beginStore(a, bytes, mustWait)
+}
+
+// beginStore makes room for an attempt that stores so many bytes, or lets it wait. It reports whether
+// the attempt can start.
+func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
+	d := &t.drafts
+	switch {
+	case a.storeBytes > 0: // it had to wait for a slot after all
+		return true
+	case mustWait:
+		d.afterStores = append(d.afterStores, a.Namespace)
+		return false
+	}
+	a.storeBytes = max(bytes, 1)
+	d.stores = append(d.stores, a)
+	d.storeBytes += a.storeBytes
+	t.Evict(d.cacheBytes)
+	return true
+}
+
+// endStore lets the waiting attempts try again, after the end of an attempt that beginStore has admitted.
+func (t *Tracker) endStore(a *Attempt) {
+	d := &t.drafts
+	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })
+	d.storeBytes -= a.storeBytes
+	a.storeBytes = 0
+	for _, ns := range d.afterStores {
+		t.enqueue(ns)
+	}
+	d.afterStores = nil
+}
