@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -48,8 +49,8 @@ func shootFilm(t *testing.T, n *Node, rounds uint64) {
 	}
 }
 
-// One disk of three runs low. The received files of a loop give way, and the status names the loop.
-func TestReceivedFilesGiveWayOnALowDisk(t *testing.T) {
+// The received files of a loop give way only when the farm would refuse work. The status names the loop.
+func TestReceivedFilesGiveWayOnFullDisks(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		var free [3]atomic.Uint64
@@ -75,17 +76,28 @@ func TestReceivedFilesGiveWayOnALowDisk(t *testing.T) {
 		if r := cl.call(&api.Call{Op: &api.Call_ChangeStep{ChangeStep: receipt}}); r.Error != nil {
 			t.Fatal(r.Error)
 		}
-		leader.members.CheckDisks(t.Context())
+		free[0].Store(520 << 20)
+		free[1].Store(400 << 20)
+		time.Sleep(time.Minute) // of fake time
 		if page := ask(&api.JournalQuery{}).GetStep().GetJournal(); len(page.GetFiles()) != 5 || page.ReceivedBundles != 3 {
-			t.Fatalf("with enough space, the journal is %v", page)
+			t.Fatalf("with one full disk and a low one, the journal is %v", page)
 		}
 
-		free[1].Store(700 << 20)
+		refusesWork := func() (refuses bool) {
+			leader.store.FSM.View(func(s *scheduler.State) { refuses = s.Full() != "" })
+			return refuses
+		}
+		free[0].Store(400 << 20)
 		var x *api.Step
 		eventually(t, "files that give way", func() bool {
 			x = ask(&api.JournalQuery{KnowsGaveWay: true}).GetStep()
 			return x.GetJournal().GetGaveWay()
 		})
+		leader.members.CheckDisks(t.Context())
+		if refusesWork() {
+			t.Error("the farm refuses work before the nodes could free the space")
+		}
+		eventually(t, "the refusal of work, because the disks stay full", refusesWork)
 		if len(x.Journal.Files) != 2 || x.FilesGaveWayRound != 3 {
 			t.Errorf("the loop is %v", x)
 		}

@@ -9,7 +9,7 @@ import (
 
 // A loop can fill the disks with files of which its user has long had a copy. So from the level
 // yieldingFiles on, a client reports the bundles that it has written (ReceiveFiles). The state does not
-// know the disks. When they run low, the leader asks for some bytes (FreeFiles), and the oldest received
+// know the disks. When they are full, the leader asks for some bytes (FreeFiles), and the oldest received
 // bundles of all loops give way. A bundle that nobody has received stays.
 //
 // A client writes the bundles in their order, so two numbers suffice. For example, in a journal with
@@ -17,7 +17,7 @@ import (
 // that asks for the bundles from 0 on learns that its folder will be incomplete.
 //
 // The cells of a loop's last round hold their files too, so these bundles free nothing by themselves.
-// Such a cell goes with its bundle, but only while the disks are full. A cell with a value or with
+// Such a cell goes with its bundle, but only while the farm refuses work. A cell with a value or with
 // standard output stays even then: a receipt says nothing about these, and a repeated command prints them.
 
 const (
@@ -126,9 +126,15 @@ func (r fileReclaimer) oldestOf(j *journal) (b yieldingBundle, yields bool) {
 		return b, true
 	}
 	b.cell = r.retention.cellWithFiles(x, b.Round, slices.Index(x.group, b.Namespace))
+	if b.cell == nil {
+		return b, true
+	}
 	isAtRest := x.undone || x.hasSucceeded() || x.isStopped()
 	mayLoseCells := r.isFull && isAtRest && x.active+lastCellsTime <= r.at.now
-	return b, b.cell == nil || (mayLoseCells && !b.cell.hasValueOrOutput() && !r.retention.needed(b.cell.ID, r.at))
+	if !mayLoseCells || b.cell.hasValueOrOutput() {
+		return b, false
+	}
+	return b, !r.retention.needed(b.cell.ID, r.at)
 }
 
 // hasValueOrOutput reports whether a command prints something on standard output for a succeeded task.
@@ -229,9 +235,12 @@ func (l *journalStore) outputBytes() (bytes uint64) {
 	return bytes
 }
 
-// LoopsBySpace returns the IDs of the loops with a journal that a token sees: first those with the most
-// files, then those with the most output, then the newest. With onlyClosed, it leaves out those of
-// State.Loops. It cannot find a loop that has neither files nor a round from feature level 11.
+// LoopsBySpace returns the IDs of the loops that a token sees, the largest first. It compares the size
+// of their files, then the size of their output, and then prefers the newer loop. With onlyClosed, it
+// leaves out the loops that State.Loops lists.
+//
+// A journal records the ID of its loop only from feature level 11 on. An older loop is found only
+// through its files.
 func (s *State) LoopsBySpace(token *Token, onlyClosed bool, limit int) (ids []string) {
 	list := s.steps.journals.all()
 	slices.SortFunc(list, func(a, b *journal) int {

@@ -414,7 +414,7 @@ const (
 	lastingArguments = 11
 	// scopedValues is the level from which a journal records the scope of each value. See journal_rights.go.
 	scopedValues = 11
-	// yieldingFiles is the level from which the received files of loops give way on low disks, and from
+	// yieldingFiles is the level from which the received files of loops give way on full disks, and from
 	// which the removal of a loop includes its last cells with files. See journal_space.go.
 	yieldingFiles = 11
 	// uncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped stretches.

@@ -138,10 +138,7 @@ func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
 // lowFactor times the space that a node needs is the free space below which its disk is low.
 const lowFactor = 2
 
-// Shortage returns the bytes that a disk lacks in order not to be low.
-func Shortage(free, needed uint64) uint64 { return lowFactor*needed - min(free, lowFactor*needed) }
-
-func hasLowDisk(n *api.NodeInfo) bool { return Shortage(n.Room, n.LeastRoom) > 0 }
+func hasLowDisk(n *api.NodeInfo) bool { return n.Room < lowFactor*n.LeastRoom }
 
 func (f *finder) nodes() {
 	freeDiskSpace := remedy{"Enlarge the disk, or see what jobs store", "farm job list"}

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/work/trouble"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/store"
@@ -55,7 +54,7 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 }
 
 // CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer
-// a majority, and accept it again when they are. Before that, it lets the received files of loops give way.
+// a majority, and accept it again when they are. Before it refuses work, the received files of loops give way.
 func (n *Members) CheckDisks(ctx context.Context) {
 	if n.store.Level() < scheduler.FullDisks {
 		return
@@ -63,11 +62,16 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
 	n.disks.set(n.store.ID, n.folder.ReadDisk(n.store.FSM, n.log))
-	n.freeFiles(ctx)
 	var before string
 	n.store.FSM.View(func(s *scheduler.State) { before = s.Full() })
 	reason := n.describeFullDisks(before != "")
-	if reason == before || before != "" && reason != "" && time.Since(n.disks.updated) < updateSpaceEvery {
+	if reason != "" {
+		n.freeFiles(ctx)
+	}
+	switch {
+	case reason == before, before == "" && n.awaitsFreedSpace():
+		return
+	case before != "" && reason != "" && time.Since(n.disks.updated) < updateSpaceEvery:
 		return
 	}
 	if _, err := n.store.Raft.Propose(ctx, store.Encode(&scheduler.SetFull{Reason: reason})); err != nil {
@@ -82,14 +86,10 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	}
 }
 
-// freeFiles asks for as many bytes as the lowest disk lacks. One low disk suffices, because its node
-// would exit when it has no space at all.
+// freeFiles lets received files give way on full disks, until the farm could take work again. They stay
+// as long as possible, because a script can fetch them a second time.
 func (n *Members) freeFiles(ctx context.Context) {
-	var shortage uint64
-	for _, s := range n.store.Raft.Servers() {
-		d, _ := n.disks.get(s.ID)
-		shortage = max(shortage, trouble.Shortage(d.Free, d.Needed))
-	}
+	shortage := n.lackOfMajority(store.SpaceToResume)
 	if shortage == 0 || time.Since(n.disks.freed) < freeFilesEvery {
 		return
 	}
@@ -104,12 +104,40 @@ func (n *Members) freeFiles(ctx context.Context) {
 		return
 	}
 	n.disks.freed = time.Now()
-	n.log.Info("removed files of loops that clients have received, because a disk is low", "lacking", shortage)
+	n.log.Info("removed files of loops that clients have received, because the disks are full", "lacking", shortage)
+}
+
+// awaitsFreedSpace reports whether the farm takes work despite full disks, because files have just given
+// way. Work can fill the disks faster than files go, so a majority must still have half of the needed space.
+func (n *Members) awaitsFreedSpace() bool {
+	half := func(needed uint64) uint64 { return needed / 2 }
+	return time.Since(n.disks.freed) < freeFilesEvery && n.lackOfMajority(half) == 0
+}
+
+// lackOfMajority returns the bytes that each node must free, so that most voters have the wanted space.
+// It returns 0 if too few voters answer.
+func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
+	var lacks []uint64
+	voters := 0
+	for _, s := range n.store.Raft.Servers() {
+		if !s.Voter {
+			continue
+		}
+		voters++
+		if d, known := n.disks.get(s.ID); known {
+			lacks = append(lacks, max(wanted(d.Needed), d.Free)-d.Free)
+		}
+	}
+	if len(lacks) <= voters/2 {
+		return 0
+	}
+	slices.Sort(lacks)
+	return lacks[voters/2]
 }
 
 // describeFullDisks returns a description of the nodes without space if the remaining voters
 // are not a majority, and "" otherwise. If only one disk of three is full, the farm continues
-// without that node, as after a crash. full reports whether the farm refuses new work now.
+// without that node, as after a crash. refusing is true if the farm refuses new work now.
 func (n *Members) describeFullDisks(refusing bool) string {
 	var descriptions []string
 	voters, withSpace := 0, 0
