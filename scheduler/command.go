@@ -242,8 +242,8 @@ type Complete struct {
 	// Stretch and Draft name the draft on which a task has succeeded, as in the type Draft. They need
 	// feature level 10, unless Stretch is 0.
 	Stretch, Draft uint64
-	// Shortage says why the drafts of the task's loop do not fit into the worker. It needs feature level 11,
-	// unless it is empty.
+	// Shortage is empty unless the worker has too little memory for the stretches of the task's loop. The
+	// text tells the user the size, the limit and the setting. A shortage needs feature level 11.
 	Shortage string
 }
 

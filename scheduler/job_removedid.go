@@ -16,19 +16,21 @@ import "strings"
 // A job cannot do without its batches and folds, or without results. Such a record stays, and other
 // work with its ID is refused. Below the level freedIDs, each record keeps its ID.
 
-// idHold says what the record of a task does to a submission with its ID.
+// idHold is the outcome of a submission whose ID belongs to an earlier task.
 type idHold uint8
 
 const (
-	answering idHold = iota // the submission is a repetition, as with any task
-	yielding                // the submission replaces the record
-	refusing                // its work is undone, but a new task cannot take it over
+	answering idHold = iota // the earlier task answers, and nothing runs again
+	yielding                // a new task replaces the earlier one
+	refusing                // the submission fails, because the job still needs the earlier task
 )
 
 // holdOf returns answering if t is nil.
 func (r *retentionStore) holdOf(t *TaskRecord, level uint64) idHold {
-	hasFailedInJob := t != nil && t.Job != "" && (t.State == Failed || t.State == Cancelled)
-	if level < freedIDs || !hasFailedInJob {
+	if level < freedIDs || t == nil || t.Job == "" {
+		return answering
+	}
+	if t.State != Failed && t.State != Cancelled {
 		return answering
 	}
 	_, isBatch := firstInputOf(t.ID, t.Job)
@@ -36,7 +38,7 @@ func (r *retentionStore) holdOf(t *TaskRecord, level uint64) idHold {
 	u, awaitsRetry := r.unfinished.get(t.Job, t)
 	switch {
 	case !awaitsRetry && !isNeeded && t.Parent != "":
-		return r.holdOfReplaced(t)
+		return r.holdOfReplaced(t, level)
 	case t.handling != Dismissed:
 		return answering
 	case isNeeded, u.hasResults():
@@ -48,17 +50,19 @@ func (r *retentionStore) holdOf(t *TaskRecord, level uint64) idHold {
 }
 
 // holdOfReplaced is holdOf for a subtask that no retry of its job will handle.
-func (r *retentionStore) holdOfReplaced(t *TaskRecord) idHold {
+func (r *retentionStore) holdOfReplaced(t *TaskRecord, level uint64) idHold {
 	if t.State == Failed && t.handling == Unhandled { // it is parked
 		return answering
 	}
+	// A cancelled task is never marked as Replaced. But a job that keeps it awaits its retry until that retry has happened.
+	isReplacedOrRemoved := t.handling != Unhandled || r.live.jobs.jobKeeps(t, level)
 	x := r.replacementsOf(t)
 	switch {
 	case x.removed != nil && x.areParts: // the other inputs can have results
 		return refusing
 	case x.someStay:
 		return answering
-	case x.removed == nil && t.handling == Unhandled: // it was cancelled, and nobody has removed anything
+	case x.removed == nil && !isReplacedOrRemoved:
 		return answering
 	}
 	return yielding

@@ -282,6 +282,7 @@ func TestNewTaskReplacesASubtaskWhoseReplacementIsRemoved(t *testing.T) {
 		"both have failed":                     {fail, Permanent},
 		"both have failed, and are removed":    {remove, Permanent},
 		"the subtask was cancelled":            {cancel, Permanent},
+		"a cancelled subtask has been retried": {cancel, Success},
 		"the replacement has succeeded":        {fail, Success},
 		"the removed subtask has been retried": {remove, Success},
 	} {
@@ -359,4 +360,23 @@ func TestRemovedMessageOfAFailedLoopKeepsItsID(t *testing.T) {
 	s.end("row", Permanent)
 	s.do(&ChangeStep{ID: "row", Change: SkipMessage})
 	s.refused(rowTask("", "new"), Conflict, "still needs")
+}
+
+func TestCancelledSubtaskKeepsItsIDUntilItsReplacementIsPurged(t *testing.T) {
+	for level, want := range map[uint64]string{freedIDs - 1: `cancelled in "first" with old`, freedIDs: `running in "third" with old`} {
+		s := newScene(t, 4)
+		s.do(&RaiseLevel{keptFailures})
+		s.mapOne("first", rowTask("first", "old"))
+		s.do(&Cancel{ID: "row"})
+		s.end("row", Stopped)
+		s.do(retryOfRow("first"))
+		s.end("row/r1", Success)
+		s.state.Step(&RaiseLevel{level})
+		s.mapOne("second", rowTask("second", "old"))
+		s.wantTask("row", `cancelled in "first" with old`)
+
+		s.do(&PurgeTask{ID: "row/r1"})
+		s.mapOne("third", rowTask("third", "old"))
+		s.wantTask("row", want)
+	}
 }
