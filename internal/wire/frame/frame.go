@@ -29,8 +29,11 @@ var ErrInvalid = errors.New("invalid frame")
 func Start(b []byte, t byte) []byte { return append(b, 0, 0, 0, 0, t) }
 
 // End sets the length of the frame that b contains.
-func End(b []byte) ([]byte, error) {
-	n := len(b) - headerBytes + 1
+func End(b []byte) ([]byte, error) { return EndBefore(b, 0) }
+
+// EndBefore is End for a frame of which so many further bytes follow b.
+func EndBefore(b []byte, following int) ([]byte, error) {
+	n := len(b) + following - headerBytes + 1
 	if n > MaxBytes {
 		return nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)
 	}

@@ -6,11 +6,16 @@ import "slices"
 // ones take turns, because a worker that lacks memory after the code has run must give up the result.
 // A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
 
-// mayEncode reports whether the store of a keeper fits into the cache beside the other stores. It never
-// waits for ordinary rounds alone, because they can take longer than a drain.
+// mayEncode reports whether the store of a keeper fits beside the other stores: into the cache, and with
+// a third copy in the keeper into the offer. It never waits for ordinary rounds alone, because they can
+// take longer than a drain.
 func (t *Tracker) mayEncode(a *Attempt) bool {
 	d, bytes := &t.drafts, a.Namespace.variableBytes()
-	mustWait := d.storeBytes+bytes > d.cacheBytes && slices.ContainsFunc(d.stores, (*Attempt).Stores)
+	room := d.cacheBytes
+	if t.Limits.Offered > 0 {
+		room = min(room, t.Limits.Offered-2*d.all)
+	}
+	mustWait := d.storeBytes+bytes > room && slices.ContainsFunc(d.stores, (*Attempt).Stores)
 	return t.beginStore(a, bytes, mustWait)
 }
 

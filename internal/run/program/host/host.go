@@ -151,6 +151,21 @@ func (c *connection) sendSoon(t byte, body func([]byte) []byte) {
 	}
 }
 
+// sendWithoutCopy sends a frame that ends with a large value.
+func (c *connection) sendWithoutCopy(t byte, head func([]byte) []byte, value []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	start := len(c.buf)
+	c.buf = head(frame.Start(c.buf, t))
+	if _, err := frame.EndBefore(c.buf[start:], len(value)); err != nil {
+		lost(err)
+	}
+	c.flush()
+	if _, err := c.out.Write(value); err != nil {
+		lost(err)
+	}
+}
+
 func (c *connection) add(t byte, body func([]byte) []byte) {
 	start := len(c.buf)
 	c.buf = body(frame.Start(c.buf, t))

@@ -251,6 +251,10 @@ func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 		delete(s.units, name)
 	}
 	s.units[u.Names[0]] = u
-	worker.sendSoon(protocol.FrameStore, change.Append)
+	if len(change.Data) > frame.MaxKeptBuffer {
+		worker.sendWithoutCopy(protocol.FrameStore, change.AppendHead, change.Data)
+	} else {
+		worker.sendSoon(protocol.FrameStore, change.Append)
+	}
 	return u.Data
 }

@@ -159,15 +159,18 @@ type Change struct {
 }
 
 // Append appends the body of the frame.
-func (c Change) Append(b []byte) []byte {
+func (c Change) Append(b []byte) []byte { return append(c.AppendHead(b), c.Data...) }
+
+// AppendHead is like Append, but leaves out the bytes of Data, with which the frame ends.
+func (c Change) AppendHead(b []byte) []byte {
 	b = wire.AppendUint(frame.AppendStrings(b, c.Unit), uint64(len(c.Patch)))
 	// A buffer that grows edit by edit would leave four times its size as garbage.
-	b = slices.Grow(b, c.Patch.NewBytes()+len(c.Data)+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
+	b = slices.Grow(b, c.Patch.NewBytes()+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
 	for _, e := range c.Patch {
 		b = wire.AppendUint(wire.AppendUint(b, uint64(e.From)), uint64(e.To))
 		b = wire.AppendBytes(b, e.Bytes)
 	}
-	return wire.AppendBytes(b, c.Data)
+	return wire.AppendUint(b, uint64(len(c.Data)))
 }
 
 // ReadChange is the opposite of Append.
