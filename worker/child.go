@@ -166,7 +166,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		resp := runRequest(ctx, e, req)
 		c.requestEnded()
 		cancel()
-		if req.mustCollect && resp.keeps {
+		if req.mustCollect {
 			gauge.Collect()
 		}
 		resp.allocated = gauge.End()

@@ -216,3 +216,30 @@ func TestLargeDraftsGetFurtherChildren(t *testing.T) {
 	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "b"}})
 	s.awaitStats("the end of the further children", func(st Stats) bool { return st.Children == 1 })
 }
+
+func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
+	s.create("a", `import "bytes"; list := [][]byte{bytes.Repeat([]byte{1}, 1<<20)}`)
+	for round := 1; round <= 5; round++ {
+		c := s.run("a", `list = append(list, bytes.Repeat([]byte{2}, 8<<20))`)
+		namesLimit := strings.Contains(c.Shortage, "--memory of 64 MiB permits stretches up to 28 MiB")
+		isWrong := (round <= 2 && namesLimit) || (round == 5 && !namesLimit)
+		if c.Ending != api.Ending_SUCCESS || isWrong {
+			t.Errorf("round %d has the report %v", round, c)
+		}
+	}
+}
+
+// The keeper must not count the arrays of earlier rounds, and must store the last one.
+func TestReplacedArrayIsNoGrowth(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
+	s.create("a", `import "bytes"; list := make([]byte, 22<<20)`)
+	for round := 1; round <= 4; round++ {
+		if c := s.run("a", `list = bytes.Clone(list); list[0]++`); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
+			t.Fatalf("round %d has the report %v", round, c)
+		}
+	}
+	if c := s.run("a", ""); len(c.Put) != 1 || c.Put[0].Key != "v/list" {
+		t.Errorf("the store is %v", c)
+	}
+}

@@ -267,13 +267,13 @@ func (e *cellExecutor) retireIdle() {
 
 // limitIdleMemory keeps idle children from exhausting the machine, because no attempt has booked
 // their memory. It ends the largest ones until the supplements of the others fit into the worker's
-// offer, less what the worker's own process has borrowed of it.
+// offer.
 //
 // While a running attempt has asked for memory, the rule is stricter. If attempts have booked 6 of
 // 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each. The
 // caller must hold the lock.
 func (e *cellExecutor) limitIdleMemory() {
-	free, size := e.cfg.Memory-budget.Borrowed(), func(c *child) int64 { return c.supplement }
+	free, size := e.cfg.Memory-e.lentMemory(), func(c *child) int64 { return c.supplement }
 	if e.MemoryIsBooked() {
 		free = e.Agent.FreeMemory()
 		size = func(c *child) int64 {
@@ -288,6 +288,21 @@ func (e *cellExecutor) limitIdleMemory() {
 		largest.recordLossForMemory()
 		e.retire(largest)
 	}
+}
+
+// lentMemory returns the part of the offer that idle children must leave alone while the worker's own
+// process has borrowed memory for drafts: that loan, and the supplements of the busy children.
+func (e *cellExecutor) lentMemory() int64 {
+	bytes := budget.Borrowed()
+	if bytes == 0 {
+		return 0
+	}
+	for _, c := range e.children {
+		if c.busy {
+			bytes += c.supplement
+		}
+	}
+	return bytes
 }
 
 // largestIdle returns the size of all idle children, and the largest one that serves no stretches, or nil.

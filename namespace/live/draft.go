@@ -129,4 +129,14 @@ func (t *tx) keep() {
 	} else if len(t.touched) > 0 {
 		t.live.draft = &draft{inst: t.inst, touched: t.touched}
 	}
+	if d := t.live.draft; d != nil {
+		t.live.opt.Storing.Gauge.Keep(d.forgetOutlines)
+	}
+}
+
+// forgetOutlines makes EncodeDraft encode the variables of the draft as a whole.
+func (d *draft) forgetOutlines() {
+	for name := range d.touched {
+		d.inst.tracker.Forget(name)
+	}
 }

@@ -131,3 +131,20 @@ func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 		t.Errorf("the items lack the first call: %v", c)
 	}
 }
+
+// This worker has no limit for drafts, so only the first call of a stretch measures its process.
+func TestKeeperCollectsOnlyOnRequest(t *testing.T) {
+	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
+	w.Run(&api.Assign{Task: "first", Namespace: "a", Epoch: 1, Load: &api.Load{}}, drafttest.Usual, "x")
+	var collections []string
+	for count := range uint64(3) {
+		w.adjust = func(a *api.Assign) {
+			a.Namespace, a.Epoch, a.Step = "a", 1, &api.StepPlace{Stretch: 1, Draft: count}
+		}
+		w.assign(fmt.Sprint("t", count), &api.Work{Call: "Diary.Litter"})
+		collections = append(collections, string(w.success().Value))
+	}
+	if collections[1] == collections[0] || collections[2] != collections[1] {
+		t.Errorf("the calls have seen %v forced collections", collections)
+	}
+}

@@ -51,6 +51,7 @@ type Gauge struct {
 	allocated int64 // by all earlier tasks
 	samples   [4]metrics.Sample
 	tidy      *time.Timer
+	kept      keptChanges
 }
 
 // NewGauge returns the gauge of a process that has no namespace yet.
@@ -101,6 +102,8 @@ func (g *Gauge) Held() int64 { return max(g.measured-g.empty, 0) }
 
 // Begin starts a task with the given memory, in a namespace with so many stored bytes.
 func (g *Gauge) Begin(memory, stored int64) {
+	g.kept.forget = nil
+	g.leavePhase(g.allocated)
 	g.memory, g.stored, g.phase, g.loaded = memory, stored, Running, 0
 }
 
@@ -159,7 +162,9 @@ func (g *Gauge) BeforeRunning() {
 
 // Settle measures the process, and begins the phase Running with the result.
 func (g *Gauge) Settle() {
-	if g.measure().retained > g.measured+HeapGoal(g.memory) { // the lower limit would end the process
+	r := g.measure()
+	g.leavePhase(r.allocated)
+	if r.retained > g.measured+HeapGoal(g.memory) { // the lower limit would end the process
 		debug.FreeOSMemory()
 	}
 	g.enter(Running)
@@ -190,15 +195,4 @@ func (g *Gauge) Tidy() {
 	}
 	debug.FreeOSMemory()
 	g.measured = min(g.measured, g.read().inUse)
-}
-
-// Collect measures the process exactly and returns its garbage, unless it has hardly more memory than
-// at its last measurement.
-func (g *Gauge) Collect() {
-	const toleratedPart, toleratedBytes = 16, 1 << 20
-	if g.read().retained <= g.measured+g.Held()/toleratedPart+toleratedBytes {
-		return
-	}
-	debug.FreeOSMemory()
-	g.measured = g.read().inUse
 }

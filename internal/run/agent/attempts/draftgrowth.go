@@ -9,6 +9,9 @@ package attempts
 // collect once they have 50 MiB more than they have measured. Garbage then goes back to the system.
 // Real growth shows in Report.Held, and nameShortage makes the loop store.
 
+// runtimeBytes is about the part of Report.Held that the Go runtime and the engine use for themselves.
+const runtimeBytes = 2 << 20
+
 // keeperMemory is the memory of the last keeper of a namespace, in bytes.
 type keeperMemory struct {
 	held     int64 // as in Report
@@ -34,9 +37,9 @@ func (m *keeperMemory) record(r *Report, isNewKeeper bool) {
 // variableBytes estimates the size of the variables. A keeper has the old ones twice, and maps take
 // much more memory than their items. It has the new ones only once, until the store.
 func (ns *CachedNamespace) variableBytes() int64 {
-	m := ns.memory
-	old := min(m.held, max(m.encoded, 2*ns.ItemBytes))
-	return max(ns.ItemBytes, old/2) + m.held - old
+	held := max(ns.memory.held-runtimeBytes, 0)
+	old := min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))
+	return max(ns.ItemBytes, old/2) + held - old
 }
 
 // unmeasuredBytes returns the memory of the keeper that is either garbage or growth.

@@ -78,7 +78,7 @@ func (m *memoryTest) runOrdinary(name string, changes ItemDelta) *api.Complete {
 // keep runs a task whose process keeps variables of this size.
 func (m *memoryTest) keep(name string, bytes int64) *api.Complete {
 	m.t.Helper()
-	return m.end(m.next(name, false), Report{Process: name, Kept: true, Held: 2 * bytes}, ItemDelta{})
+	return m.end(m.next(name, false), Report{Process: name, Kept: true, Held: 2*bytes + runtimeBytes}, ItemDelta{})
 }
 
 // pin runs a task that encodes a new variable of this size.
@@ -294,7 +294,7 @@ func TestReportNamesTheLimitThatDraftsExceed(t *testing.T) {
 	m := newMemoryTest(t)
 	m.wantShortage(m.keep("a1", 20*mib), "")
 	m.wantShortage(m.keep("b1", 25*mib), "")
-	m.wantShortage(m.keep("b1", 26*mib), "its loops have 46 MiB of variables, but its --memory of 100 MiB permits stretches up to 45 MiB")
+	m.wantShortage(m.keep("b1", 26*mib), "its loops have 47 MiB of variables, but its --memory of 100 MiB permits stretches up to 45 MiB")
 	m.wantShortage(m.keep("b1", mib), "")
 	m.Booked.Rounds = 60 * mib
 	m.wantShortage(m.keep("b1", mib), "up to 20 MiB while tasks use 60 MiB")

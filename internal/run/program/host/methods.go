@@ -93,7 +93,8 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	}
 	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
 	resp.Lendable = setting.Borrows && req.Method.Object != 0 && !object.hasCaches()
-	if req.Method.Collect && object.gauge != nil {
+	if req.Method.Collect {
+		object.gauge.Keep(object.forgetOutlines)
 		object.gauge.Collect()
 	}
 	object.measure()

@@ -138,6 +138,13 @@ func (s *state) alteredFields() (names []string) {
 	return names
 }
 
+// forgetOutlines makes the next store encode all fields.
+func (s *state) forgetOutlines() {
+	for _, root := range s.Roots {
+		s.Tracker.Forget(root.Name)
+	}
+}
+
 // hasUnit reports whether a unit is the stored one.
 func (s *state) hasUnit(u value.Unit) bool {
 	stored := s.units[u.Names[0]]

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 )
 
@@ -36,4 +37,15 @@ func (d *Diary) Add(e Entry) (string, error) {
 		return "", errors.New("on purpose")
 	}
 	return before, nil
+}
+
+// litter makes the garbage of Litter escape to the heap.
+var litter []byte
+
+// Litter leaves garbage, and returns the number of collections that the process has been forced to make.
+func (d *Diary) Litter() uint32 {
+	litter = make([]byte, 8<<20)
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return stats.NumForcedGC
 }

@@ -1,0 +1,58 @@
+package gcpace
+
+import "runtime/debug"
+
+// In a stretch of a loop, a process keeps its changes for many tasks without encoding them. If memory
+// is short, the worker asks it to collect after a task. The process then returns two kinds of garbage:
+//
+//   - Unreachable objects, which Go would keep until the heap has doubled.
+//   - Objects that the variables had at the last encoding. The records that find changes refer to them.
+//     After "u = next", these records keep the old u alive. Without them, the next store encodes everything.
+
+// keptChanges is the part of a Gauge for such a process.
+type keptChanges struct {
+	forget       func() // drops the records; nil unless the present task has kept its changes
+	hasForgotten bool
+	since        int64 // allocated bytes at the end of the last phase Loading or Storing
+}
+
+// leavePhase records that the variables equal their encoding, if the process has just loaded or stored them.
+func (g *Gauge) leavePhase(allocated int64) {
+	if g.phase != Running {
+		g.kept.since, g.kept.hasForgotten = allocated, false
+	}
+}
+
+// Keep records that a task has left its changes unencoded. forget drops the records that find changes.
+// Keep accepts a nil Gauge.
+func (g *Gauge) Keep(forget func()) {
+	if g != nil {
+		g.kept.forget = forget
+	}
+}
+
+// Collect measures the process exactly and returns its garbage, unless it has hardly more memory than
+// at its last measurement. It does nothing unless the task has called Keep.
+func (g *Gauge) Collect() {
+	const toleratedPart, toleratedBytes = 16, 1 << 20
+	if g == nil || g.kept.forget == nil {
+		return
+	}
+	r := g.read()
+	if r.retained <= g.measured+g.Held()/toleratedPart+toleratedBytes {
+		return
+	}
+	g.measureExactly()
+	tolerated := g.stored/toleratedPart + toleratedBytes
+	mayHaveOldObjects := g.Held() > 2*(g.stored+tolerated) && r.allocated-g.kept.since > tolerated
+	if mayHaveOldObjects && !g.kept.hasForgotten {
+		g.kept.forget()
+		g.kept.hasForgotten = true
+		g.measureExactly()
+	}
+}
+
+func (g *Gauge) measureExactly() {
+	debug.FreeOSMemory()
+	g.measured = g.read().inUse
+}
