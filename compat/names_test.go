@@ -36,6 +36,7 @@ var needed = map[string][]string{
 	"package leases answers a worker that asks about its idle drafts":       {"scheduler.State.DraftHolder"},
 	"package leases passes on why drafts do not fit into a worker":          {"scheduler.Complete.Shortage"},
 	"a drain, a stopping node and --idle-exit wait for the store of a loop": {"scheduler.State.UnstoredDrafts", "worker.Stats.HasDrafts"},
+	"the metrics count no task of a lost stretch as cancelled":              {"scheduler.TaskRecord.IsDropped"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
 }
 

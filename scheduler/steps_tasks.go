@@ -60,6 +60,9 @@ func (t *TaskRecord) isWithheld() bool             { return t.link() != nil && t
 func (t *TaskRecord) isVoid() bool                 { return t.link() != nil && t.link().void }
 func (t *TaskRecord) isOfOtherStep(id string) bool { return t.link() != nil && t.link().id != id }
 
+// IsDropped reports whether the farm has cancelled a task together with its lost stretch.
+func (t *TaskRecord) IsDropped() bool { return t.State == Cancelled && t.isVoid() }
+
 // hasFailedInStep reports whether a finished task leaves its step incomplete.
 func (t *TaskRecord) hasFailedInStep() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled

@@ -71,6 +71,7 @@ func (c *taskCounters) count(now int64, events []taskEvent) {
 		switch {
 		case e.kind == attemptAssigned:
 			q.wait.Observe(seconds(now - e.since))
+		case e.kind == taskEnded && e.task.IsDropped(): // nobody has cancelled it, and its round runs again
 		case e.kind == taskEnded:
 			q.finished[e.task.State].Inc()
 			c.countFailure(q, e)
