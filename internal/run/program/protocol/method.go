@@ -117,7 +117,7 @@ const (
 )
 
 // collectMark stands for Method.Collect. It follows all marks of release 0.10, whose programs ignore it.
-const collectMark = 32
+const collectMark = 34
 
 func (m *Method) appendDraft(b []byte) []byte {
 	if m != nil && m.Keep {
@@ -130,6 +130,13 @@ func (m *Method) appendDraft(b []byte) []byte {
 		b = append(b, collectMark)
 	}
 	return b
+}
+
+// readDraft is the opposite of appendDraft.
+func (m *Method) readDraft(in *wire.Reader) {
+	m.Keep = skipMark(in, keepMark)
+	m.Encode = skipMark(in, encodeMark)
+	m.Collect = skipMark(in, collectMark)
 }
 
 // Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.

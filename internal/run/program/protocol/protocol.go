@@ -258,9 +258,7 @@ func ReadRequest(body []byte) (*Request, error) {
 	}
 	if r.Method != nil {
 		r.Method.Read = skipMark(in, readMark)
-		r.Method.Keep = skipMark(in, keepMark)
-		r.Method.Encode = skipMark(in, encodeMark)
-		r.Method.Collect = skipMark(in, collectMark)
+		r.Method.readDraft(in)
 	}
 	return r, in.Err()
 }

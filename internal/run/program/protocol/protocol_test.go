@@ -85,3 +85,16 @@ func TestObjectFollowsTheRequest(t *testing.T) {
 		t.Errorf("%x after decoding, want %x", again, body)
 	}
 }
+
+func TestCollectFollowsTheRequest(t *testing.T) {
+	r := &Request{Method: &Method{Keep: true}}
+	earlier := r.Append(nil)
+	r.Method.Collect = true
+	body := r.Append(nil)
+	if !bytes.Equal(body, append(earlier, 34)) {
+		t.Errorf("the request is %x, and without Collect %x", body, earlier)
+	}
+	if got, err := ReadRequest(body); err != nil || !got.Method.Keep || !got.Method.Collect {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
