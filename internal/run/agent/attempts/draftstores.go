@@ -31,7 +31,9 @@ func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
 	}
 	const otherUsesPart = 16
 	needed := d.storeBytes + bytes + 2*max(d.storeBytes, bytes)
-	mustWait := len(d.stores) > 0 && needed/2 > own-own/otherUsesPart
+	// An attempt that still waits in the same namespace is behind this one, so it cannot end first.
+	canEndFirst := func(other *Attempt) bool { return other.Namespace != a.Namespace || other.State != Waiting }
+	mustWait := needed/2 > own-own/otherUsesPart && slices.ContainsFunc(d.stores, canEndFirst)
 	return t.beginStore(a, bytes, mustWait)
 }
 

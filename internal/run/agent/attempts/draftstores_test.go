@@ -2,6 +2,7 @@ package attempts
 
 import (
 	"testing"
+	"time"
 
 	"farm/api"
 )
@@ -32,5 +33,21 @@ func TestStoreWaitsForNoOrdinaryRound(t *testing.T) {
 	m.send("a1", &api.StepPlace{})
 	if m.startNext() == nil || m.next("b1", true) == nil {
 		t.Error("the round or the store does not start")
+	}
+}
+
+// A task has got its turn, but no process. An earlier task of its namespace then arrives.
+func TestOrdinaryTaskWaitsForNoTaskBehindIt(t *testing.T) {
+	m := newMemoryTest(t)
+	m.runOrdinary("a1", variableOf(18*mib))
+	send := func(task string, order uint64) {
+		place := &api.StepPlace{Round: 1, MayRepeat: true}
+		m.Handle(assign(&api.Assign{Task: task, Namespace: "a1", Epoch: 1, Order: order, Step: place}), time.Time{})
+	}
+	send("later", 2)
+	m.Requeue(m.Next())
+	send("earlier", 1)
+	if a := m.startNext(); a == nil || a.Task != "earlier" {
+		t.Errorf("the started attempt is %+v", a)
 	}
 }
