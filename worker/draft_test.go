@@ -243,3 +243,25 @@ func TestReplacedArrayIsNoGrowth(t *testing.T) {
 		t.Errorf("the store is %v", c)
 	}
 }
+
+// A cell that declares a variable leaves its draft in the worker's own process.
+func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 120*mib, 15*mib, newMemoryParts() })
+	for _, name := range []string{"a", "b", "c"} {
+		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 10<<20)`)
+		if c := s.run(name, "list[0]++; declared := 1"); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
+			t.Fatalf("the report is %v", c)
+		}
+	}
+	if c := s.run("c", "list[0]++; another := 1"); c.Ending != api.Ending_SUCCESS {
+		t.Fatalf("the report is %v", c)
+	}
+	s.eachChild(func(c *child) {
+		if c.namespace != nil && c.namespace.Name != "c" && c.supplement > 0 {
+			t.Errorf("an idle child has %d MiB for namespace %s", c.supplement/mib, c.namespace.Name)
+		}
+	})
+	if c := s.run("a", "int(list[0])"); string(c.GetOutcome().GetValue()) != "2" {
+		t.Errorf("after the end of its child, the report is %v", c)
+	}
+}

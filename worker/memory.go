@@ -9,7 +9,6 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/sandbox/confine"
@@ -270,19 +269,26 @@ func (e *cellExecutor) retireIdle() {
 // offer.
 //
 // While a running attempt has asked for memory, the rule is stricter. If attempts have booked 6 of
-// 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each. The
-// caller must hold the lock.
+// 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each.
+//
+// Drafts in the worker's own process can take a part of the offer too. The idle children then share
+// the rest with the busy ones, and their garbage counts. The caller must hold the lock.
 func (e *cellExecutor) limitIdleMemory() {
-	free, size := e.cfg.Memory-e.lentMemory(), func(c *child) int64 { return c.supplement }
-	if e.MemoryIsBooked() {
+	free, size := e.cfg.Memory, func(c *child) int64 { return c.supplement }
+	taken := e.Agent.TakenFromOffer()
+	if taken > 0 {
+		taken += e.busyNamespaceBytes()
+	}
+	switch {
+	case e.MemoryIsBooked():
 		free = e.Agent.FreeMemory()
-		size = func(c *child) int64 {
-			return max(c.process.meter.Resident()-c.process.meter.Fresh.Resident-idleBytes, 0)
-		}
+		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, 0) }
+	case taken > 0:
+		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, c.supplement) }
 	}
 	for {
 		largest, held := e.largestIdle(size)
-		if largest == nil || held <= free {
+		if largest == nil || held <= free-taken {
 			return
 		}
 		largest.recordLossForMemory()
@@ -290,16 +296,12 @@ func (e *cellExecutor) limitIdleMemory() {
 	}
 }
 
-// lentMemory returns the part of the offer that idle children must leave alone while the worker's own
-// process has borrowed memory for drafts: that loan, and the supplements of the busy children.
-func (e *cellExecutor) lentMemory() int64 {
-	bytes := budget.Borrowed()
-	if bytes == 0 {
-		return 0
-	}
+// busyNamespaceBytes estimates the memory that the busy children need for their namespaces.
+func (e *cellExecutor) busyNamespaceBytes() (bytes int64) {
+	const copies = 4 // the old items, the variables, the new items, and their frame
 	for _, c := range e.children {
-		if c.busy {
-			bytes += c.supplement
+		if c.busy && c.namespace != nil {
+			bytes += max(c.supplement, copies*c.namespace.ItemBytes)
 		}
 	}
 	return bytes

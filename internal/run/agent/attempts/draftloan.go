@@ -11,9 +11,10 @@ package attempts
 // loanStep is the unit of a loan in bytes. Each change stops the process for a moment.
 const loanStep = 16 << 20
 
-// AllowLoan lets the worker's own process borrow from the offer. most is the limit for pinned bytes
-// that the system sets to this process, and setting names it.
+// AllowLoan is for a worker whose own process has its memory apart from the offer. It lets that process
+// borrow from the offer. most is the limit for pinned bytes that the system sets, and setting names it.
 func (l *DraftLimits) AllowLoan(most int64, setting string) {
+	l.isApart = true
 	if offered := l.Offered * draftPercent / 100; offered <= most {
 		most, setting = offered, "its --memory"
 	}
@@ -32,6 +33,19 @@ func (l *DraftLimits) pinnedLimit() (bytes int64, setting string) {
 
 // Loan returns the bytes by which the worker's own process may exceed its limit. A third is for garbage.
 func (t *Tracker) Loan() int64 { return t.drafts.borrowed + t.drafts.borrowed/2 }
+
+// TakenFromOffer returns the part of the offer that the worker's own process uses for pinned bytes.
+// Without --own-memory it needs no loan, but the offer is nearly the whole machine. So all pinned bytes
+// count, once they exceed the cache. They count twice, because Go lets the heap double.
+func (t *Tracker) TakenFromOffer() int64 {
+	switch d := &t.drafts; {
+	case t.Limits.isApart:
+		return t.Loan()
+	case d.pinned > d.cacheBytes:
+		return 2 * d.pinned
+	}
+	return 0
+}
 
 // updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. A store
 // unpins a draft long before it leaves the process, so the loan falls only with the memory in use.

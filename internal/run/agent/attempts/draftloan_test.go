@@ -24,8 +24,8 @@ func TestPinnedDraftsBorrowFromTheOffer(t *testing.T) {
 		stores = append(stores, m.namespaces[name].unsettled...)
 	}
 	m.Evict(mib)
-	if got := m.Loan() / mib; got != 42 {
-		t.Errorf("during the store, the loan is %d MiB", got)
+	if got := m.Loan() / mib; got != 42 || m.TakenFromOffer() != m.Loan() {
+		t.Errorf("during the store, the loan is %d MiB, and the offer lacks %d bytes", got, m.TakenFromOffer())
 	}
 	for _, a := range stores {
 		m.settle(a, 0)
@@ -41,5 +41,16 @@ func TestLoanEndsAtTheLimitOfTheMachine(t *testing.T) {
 		m := newMemoryTest(t)
 		m.Limits.AllowLoan(most, "its machine")
 		m.wantShortage(m.pin("a1", 36*mib), "its own process has 36 MiB of unstored variables, but "+want)
+	}
+}
+
+func TestPinnedDraftsTakeFromTheOfferWithoutALoan(t *testing.T) {
+	m := newMemoryTest(t)
+	m.Evict(15 * mib)
+	for i, want := range []int64{0, 40} {
+		m.pin(fmt.Sprint("a", i), 10*mib)
+		if got := m.TakenFromOffer() / mib; got != want {
+			t.Errorf("%d drafts take %d MiB, want %d", i+1, got, want)
+		}
 	}
 }

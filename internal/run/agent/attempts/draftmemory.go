@@ -35,7 +35,9 @@ type DraftLimits struct {
 	Own        int64  // for pinned bytes
 	OwnSetting string // names the source of Own for the user
 
-	maxLoan     int64 // for pinned bytes beyond Own, see AllowLoan
+	// See AllowLoan.
+	isApart     bool  // Own is no part of the offer
+	maxLoan     int64 // for pinned bytes beyond Own
 	loanSetting string
 }
 
