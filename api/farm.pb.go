@@ -304,7 +304,7 @@ const (
 	ChangeStep_INTERRUPT   ChangeStep_Change = 40 // the client cancels its cells, and the next OpenStep lets them run again. From feature level 10
 	ChangeStep_SKIP        ChangeStep_Change = 41 // id names a failed message, without which its loop continues. From feature level 10
 	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and options, if the token owns it
-	ChangeStep_RECEIVE     ChangeStep_Change = 60 // the client has written files of a loop, which may then give way on low disks. From feature level 11
+	ChangeStep_RECEIVE     ChangeStep_Change = 60 // the client has written files of a loop, which may then give way on full disks. From feature level 11
 )
 
 // Enum value maps for ChangeStep_Change.

@@ -13,7 +13,7 @@ import (
 //	journal_values.go   the values of the first namespace's cells
 //	journal_files.go    the created files
 //	journal_outcome.go  how these parts come out of a report
-//	journal_space.go    received files give way when the disks run low
+//	journal_space.go    received files give way when the disks are full
 //	journal_expiry.go   the end of a journal
 //	journal_query.go    what clients read
 //	journal_rights.go   what a token with patterns sees of that

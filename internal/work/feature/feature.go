@@ -90,7 +90,7 @@ const (
 	FreedIDs         // a new task can take the ID of a removed task of a job
 	UnrepeatedParts  // an interrupted step repeats no part with the loss limit 1 that may have begun
 	LastingArguments // the messages of a loop keep its arguments when it loses StoreEvery
-	ReceivedFiles    // the files of a loop that a client has received give way on low disks
+	ReceivedFiles    // the files of a loop that a client has received give way on full disks
 	DraftShortages   // a loop runs ordinary rounds while its drafts do not fit into a worker
 	PlannedEnds      // a loop stores its stretch before a worker leaves on purpose
 

@@ -10,7 +10,7 @@ import (
 	"farm/internal/wire"
 )
 
-// The received files of a loop give way when the farm's disks run low. A script that repeats or extends
+// The received files of a loop give way when the farm's disks are full. A script that repeats or extends
 // its loop then asks for files that the farm no longer has, but that its folder still has. So the user's
 // cache keeps a memo of what a folder has received. Without the memo such a command fails, so a missing
 // or damaged memo causes no wrong result.
