@@ -216,3 +216,52 @@ func TestLargeDraftsGetFurtherChildren(t *testing.T) {
 	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "b"}})
 	s.awaitStats("the end of the further children", func(st Stats) bool { return st.Children == 1 })
 }
+
+func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
+	s.create("a", `import "bytes"; list := [][]byte{bytes.Repeat([]byte{1}, 1<<20)}`)
+	for round := 1; round <= 5; round++ {
+		c := s.run("a", `list = append(list, bytes.Repeat([]byte{2}, 8<<20))`)
+		namesLimit := strings.Contains(c.Shortage, "--memory of 64 MiB permits stretches up to 28 MiB")
+		isWrong := (round <= 2 && namesLimit) || (round == 5 && !namesLimit)
+		if c.Ending != api.Ending_SUCCESS || isWrong {
+			t.Errorf("round %d has the report %v", round, c)
+		}
+	}
+}
+
+// The keeper must not count the arrays of earlier rounds, and must store the last one.
+func TestReplacedArrayIsNoGrowth(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
+	s.create("a", `import "bytes"; list := make([]byte, 22<<20)`)
+	for round := 1; round <= 4; round++ {
+		if c := s.run("a", `list = bytes.Clone(list); list[0]++`); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
+			t.Fatalf("round %d has the report %v", round, c)
+		}
+	}
+	if c := s.run("a", ""); len(c.Put) != 1 || c.Put[0].Key != "v/list" {
+		t.Errorf("the store is %v", c)
+	}
+}
+
+// A cell that declares a variable leaves its draft in the worker's own process.
+func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 120*mib, 15*mib, newMemoryParts() })
+	for _, name := range []string{"a", "b", "c"} {
+		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 10<<20)`)
+		if c := s.run(name, "list[0]++; declared := 1"); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
+			t.Fatalf("the report is %v", c)
+		}
+	}
+	if c := s.run("c", "list[0]++; another := 1"); c.Ending != api.Ending_SUCCESS {
+		t.Fatalf("the report is %v", c)
+	}
+	s.eachChild(func(c *child) {
+		if c.namespace != nil && c.namespace.Name != "c" && c.supplement > 0 {
+			t.Errorf("an idle child has %d MiB for namespace %s", c.supplement/mib, c.namespace.Name)
+		}
+	})
+	if c := s.run("a", "int(list[0])"); string(c.GetOutcome().GetValue()) != "2" {
+		t.Errorf("after the end of its child, the report is %v", c)
+	}
+}

@@ -269,24 +269,42 @@ func (e *cellExecutor) retireIdle() {
 // offer.
 //
 // While a running attempt has asked for memory, the rule is stricter. If attempts have booked 6 of
-// 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each. The
-// caller must hold the lock.
+// 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each.
+//
+// Drafts in the worker's own process can take a part of the offer too. The idle children then share
+// the rest with the busy ones, and their garbage counts. The caller must hold the lock.
 func (e *cellExecutor) limitIdleMemory() {
 	free, size := e.cfg.Memory, func(c *child) int64 { return c.supplement }
-	if e.MemoryIsBooked() {
+	taken := e.Agent.TakenFromOffer()
+	if taken > 0 {
+		taken += e.busyNamespaceBytes()
+	}
+	switch {
+	case e.MemoryIsBooked():
 		free = e.Agent.FreeMemory()
-		size = func(c *child) int64 {
-			return max(c.process.meter.Resident()-c.process.meter.Fresh.Resident-idleBytes, 0)
-		}
+		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, 0) }
+	case taken > 0:
+		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, c.supplement) }
 	}
 	for {
 		largest, held := e.largestIdle(size)
-		if largest == nil || held <= free {
+		if largest == nil || held <= free-taken {
 			return
 		}
 		largest.recordLossForMemory()
 		e.retire(largest)
 	}
+}
+
+// busyNamespaceBytes estimates the memory that the busy children need for their namespaces.
+func (e *cellExecutor) busyNamespaceBytes() (bytes int64) {
+	const copies = 4 // the old items, the variables, the new items, and their frame
+	for _, c := range e.children {
+		if c.busy && c.namespace != nil {
+			bytes += max(c.supplement, copies*c.namespace.ItemBytes)
+		}
+	}
+	return bytes
 }
 
 // largestIdle returns the size of all idle children, and the largest one that serves no stretches, or nil.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/base/sys/budget"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 )
@@ -60,4 +61,18 @@ func (g *Agent) SetShortages(list []*api.SlotShortage) {
 
 func noticeable(told, is, least int64) bool {
 	return max(is-told, told-is) > max(told/10, least) || is == 0 && told != 0
+}
+
+// MustCollect is attempts.Tracker.MustCollect. The caller must hold the lock.
+func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }
+
+// TakenFromOffer is attempts.Tracker.TakenFromOffer. The caller must hold the lock.
+func (g *Agent) TakenFromOffer() int64 { return g.tracker.TakenFromOffer() }
+
+// followLoan adapts the memory limit of the process to the loan for drafts. The caller must hold the lock.
+func (g *Agent) followLoan() {
+	if loan := g.tracker.Loan(); loan != g.loan {
+		budget.Borrow(loan - g.loan)
+		g.loan = loan
+	}
 }

@@ -12,7 +12,7 @@ import (
 //     draftPercent of the memory that the worker offers, less what other tasks really use of their
 //     requests. A request that is only booked takes nothing away.
 //   - A draft without a keeper is in the items, and so in the worker's own process. These pinned
-//     bytes get DraftLimits.Own.
+//     bytes get DraftLimits.Own, and can borrow more (draftloan.go).
 //
 // The worker needs no third copy of a keeper's variables. If the cache is full, it sheds the chunks
 // that the farm has too, and fetches them again for a patch. A store passes through it in portions.
@@ -34,6 +34,11 @@ type DraftLimits struct {
 	Offered    int64  // the worker's --memory
 	Own        int64  // for pinned bytes
 	OwnSetting string // names the source of Own for the user
+
+	// See AllowLoan.
+	isApart     bool  // Own is no part of the offer
+	maxLoan     int64 // for pinned bytes beyond Own
+	loanSetting string
 }
 
 // BookedUse is the memory that running attempts really use of their requests, in bytes.
@@ -49,21 +54,23 @@ func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	case !a.mayRepeat:
 		u.Foreign += min(resident, booked)
 	case a.Keeper() != nil && !a.stores:
-		u.Rounds += min(max(resident-a.Namespace.held, 0), booked)
+		u.Rounds += min(max(resident-a.Namespace.memory.held, 0), booked)
 	}
 }
 
 // draftBytes is the memory of one namespace that stretches use, or of all of them.
 type draftBytes struct {
-	all    int64 // variables, also between two stretches
-	open   int64 // the part in open drafts
-	pinned int64 // items of open drafts that only this worker has
+	all        int64 // variables, also between two stretches
+	open       int64 // the part in open drafts
+	pinned     int64 // items of open drafts that only this worker has
+	unmeasured int64 // further memory of their keepers, see draftgrowth.go
 }
 
 func (b *draftBytes) add(other draftBytes, sign int64) {
 	b.all += sign * other.all
 	b.open += sign * other.open
 	b.pinned += sign * other.pinned
+	b.unmeasured += sign * other.unmeasured
 }
 
 // draftMemory is the part of a Tracker that limits its drafts.
@@ -73,10 +80,11 @@ type draftMemory struct {
 	// until releaseIdleMembers. A full cache asks for room after each task, and can have 200,000 others.
 	members list.List
 
-	stores      []*Attempt // that encode their drafts, or wait for the leader's answer
+	stores      []*Attempt // admitted by beginStore, until the leader's answer
 	storeBytes  int64      // their variables
 	afterStores []*CachedNamespace
 	cacheBytes  int64 // as in the last call of Evict
+	borrowed    int64 // for pinned bytes beyond DraftLimits.Own
 
 	// The last stretch that the worker has given up for lack of memory.
 	lostStretch uint64
@@ -115,13 +123,9 @@ func (ns *CachedNamespace) inStretches() bool { return ns.member != nil }
 func (d *draftMemory) removeMember(ns *CachedNamespace) {
 	if ns.inStretches() {
 		d.members.Remove(ns.member)
-		ns.member, ns.held = nil, 0
+		ns.member, ns.memory = nil, keeperMemory{}
 	}
 }
-
-// variableBytes estimates the size of the variables. The items of a keeper lag behind, and maps
-// take much more memory than their items.
-func (ns *CachedNamespace) variableBytes() int64 { return max(ns.ItemBytes, ns.held/2) }
 
 // measureDraft returns the memory of a namespace in stretches, and the bytes that its large items lack.
 func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
@@ -141,7 +145,7 @@ func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
 		}
 	}
 	if isOpen {
-		b.open = b.all
+		b.open, b.unmeasured = b.all, ns.unmeasuredBytes()
 	}
 	if isOpen && !ns.draft.storing {
 		b.pinned = pinned
@@ -180,8 +184,8 @@ func (t *Tracker) lackOfOffer(bytes int64) string {
 }
 
 func (t *Tracker) lackOfOwnMemory() string {
-	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB",
-		t.drafts.pinned>>20, t.Limits.OwnSetting, t.Limits.Own>>20)
+	limit, setting := t.Limits.pinnedLimit()
+	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB", t.drafts.pinned>>20, setting, limit>>20)
 }
 
 // refuseIfFull gives up a stretch whose next draft would not fit. That stretch has only just begun.
@@ -197,10 +201,11 @@ func (t *Tracker) refuseIfFull(a *Attempt) {
 // relieve gives up the stretch with the largest draft if the worker cannot wait for a store: another
 // task uses the memory that it was promised, or the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
+	maxPinned, _ := t.Limits.pinnedLimit()
 	switch d := &t.drafts; {
 	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
 		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
-	case t.Limits.Own > 0 && d.pinned > t.Limits.Own+t.Limits.Own/3:
+	case maxPinned > 0 && d.pinned > maxPinned+maxPinned/3:
 		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
 	}
 }
@@ -230,36 +235,6 @@ func (t *Tracker) loseStretch(stretch uint64, cause string) {
 			t.updateMemory(ns)
 		}
 	}
-}
-
-// mayEncode reports whether the store of a keeper fits into the cache beside the other stores.
-// Otherwise its namespace waits for one of them to end.
-func (t *Tracker) mayEncode(a *Attempt) bool {
-	d, bytes := &t.drafts, a.Namespace.variableBytes()
-	switch {
-	case a.storeBytes > 0: // it had to wait for a slot after all
-		return true
-	case len(d.stores) > 0 && d.storeBytes+bytes > d.cacheBytes:
-		d.afterStores = append(d.afterStores, a.Namespace)
-		return false
-	}
-	a.storeBytes = max(bytes, 1)
-	d.stores = append(d.stores, a)
-	d.storeBytes += a.storeBytes
-	t.Evict(d.cacheBytes)
-	return true
-}
-
-// endStore lets the waiting stores try again, after the end of an attempt that mayEncode has admitted.
-func (t *Tracker) endStore(a *Attempt) {
-	d := &t.drafts
-	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })
-	d.storeBytes -= a.storeBytes
-	a.storeBytes = 0
-	for _, ns := range d.afterStores {
-		t.enqueue(ns)
-	}
-	d.afterStores = nil
 }
 
 // limitMembers evicts the namespaces between two stretches whose processes do not fit beside the

@@ -138,6 +138,13 @@ func (s *state) alteredFields() (names []string) {
 	return names
 }
 
+// forgetOutlines makes the next store encode all fields.
+func (s *state) forgetOutlines() {
+	for _, root := range s.Roots {
+		s.Tracker.Forget(root.Name)
+	}
+}
+
 // hasUnit reports whether a unit is the stored one.
 func (s *state) hasUnit(u value.Unit) bool {
 	stored := s.units[u.Names[0]]
@@ -251,6 +258,10 @@ func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 		delete(s.units, name)
 	}
 	s.units[u.Names[0]] = u
-	worker.sendSoon(protocol.FrameStore, change.Append)
+	if len(change.Data) > frame.MaxKeptBuffer {
+		worker.sendWithoutCopy(protocol.FrameStore, change.AppendHead, change.Data)
+	} else {
+		worker.sendSoon(protocol.FrameStore, change.Append)
+	}
 	return u.Data
 }

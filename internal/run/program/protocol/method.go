@@ -41,6 +41,8 @@ type Method struct {
 	// Keep asks the process to send no changes after a successful call, unless it is then spent. The
 	// next request that lacks Keep sends them. Encode does only that, and calls no method. Encode needs Current.
 	Keep, Encode bool
+	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure itself.
+	Collect bool
 
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool
@@ -114,6 +116,9 @@ const (
 	encodeMark = 31
 )
 
+// collectMark stands for Method.Collect. It follows all marks of release 0.10, whose programs ignore it.
+const collectMark = 34
+
 func (m *Method) appendDraft(b []byte) []byte {
 	if m != nil && m.Keep {
 		b = append(b, keepMark)
@@ -121,7 +126,17 @@ func (m *Method) appendDraft(b []byte) []byte {
 	if m != nil && m.Encode {
 		b = append(b, encodeMark)
 	}
+	if m != nil && m.Collect {
+		b = append(b, collectMark)
+	}
 	return b
+}
+
+// readDraft is the opposite of appendDraft.
+func (m *Method) readDraft(in *wire.Reader) {
+	m.Keep = skipMark(in, keepMark)
+	m.Encode = skipMark(in, encodeMark)
+	m.Collect = skipMark(in, collectMark)
 }
 
 // Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.
@@ -151,15 +166,18 @@ type Change struct {
 }
 
 // Append appends the body of the frame.
-func (c Change) Append(b []byte) []byte {
+func (c Change) Append(b []byte) []byte { return append(c.AppendHead(b), c.Data...) }
+
+// AppendHead is like Append, but leaves out the bytes of Data, with which the frame ends.
+func (c Change) AppendHead(b []byte) []byte {
 	b = wire.AppendUint(frame.AppendStrings(b, c.Unit), uint64(len(c.Patch)))
 	// A buffer that grows edit by edit would leave four times its size as garbage.
-	b = slices.Grow(b, c.Patch.NewBytes()+len(c.Data)+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
+	b = slices.Grow(b, c.Patch.NewBytes()+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
 	for _, e := range c.Patch {
 		b = wire.AppendUint(wire.AppendUint(b, uint64(e.From)), uint64(e.To))
 		b = wire.AppendBytes(b, e.Bytes)
 	}
-	return wire.AppendBytes(b, c.Data)
+	return wire.AppendUint(b, uint64(len(c.Data)))
 }
 
 // ReadChange is the opposite of Append.
