@@ -357,7 +357,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211, 0}
+	return file_farm_proto_rawDescGZIP(), []int{212, 0}
 }
 
 type Calls struct {
@@ -14138,6 +14138,7 @@ type FromWorker struct {
 	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                  // only for attempts with Assign.may_checkpoint
 	Use           *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                  // sent with a heartbeat when it has changed
 	IdleDrafts    []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"` // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
+	Pieces        []*WavePiece           `protobuf:"bytes,1260,rep,name=pieces,proto3" json:"pieces,omitempty"`                           // of answers in sprints; only after a batch has arrived on this stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14270,6 +14271,67 @@ func (x *FromWorker) GetIdleDrafts() []*DraftName {
 	return nil
 }
 
+func (x *FromWorker) GetPieces() []*WavePiece {
+	if x != nil {
+		return x.Pieces
+	}
+	return nil
+}
+
+// WavePiece is a part of a batch or an answer of a sprint, see package internal/work/wave. The pieces of one
+// batch or answer follow each other on their stream, with no piece of another one between them.
+type WavePiece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Rest          uint64                 `protobuf:"varint,2,opt,name=rest,proto3" json:"rest,omitempty"` // bytes in the following pieces
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WavePiece) Reset() {
+	*x = WavePiece{}
+	mi := &file_farm_proto_msgTypes[141]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WavePiece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WavePiece) ProtoMessage() {}
+
+func (x *WavePiece) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[141]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
+func (*WavePiece) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{141}
+}
+
+func (x *WavePiece) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *WavePiece) GetRest() uint64 {
+	if x != nil {
+		return x.Rest
+	}
+	return 0
+}
+
 // DraftName names the draft of a namespace, see StepPlace.stretch.
 type DraftName struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -14281,7 +14343,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14293,7 +14355,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14306,7 +14368,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -14345,7 +14407,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14357,7 +14419,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14370,7 +14432,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14458,7 +14520,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14470,7 +14532,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14483,7 +14545,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14540,7 +14602,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14552,7 +14614,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14565,7 +14627,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14601,7 +14663,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14613,7 +14675,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14626,7 +14688,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -14659,7 +14721,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14671,7 +14733,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14684,7 +14746,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14725,7 +14787,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14737,7 +14799,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14750,7 +14812,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14884,7 +14946,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14896,7 +14958,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14909,7 +14971,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14944,7 +15006,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14956,7 +15018,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14969,7 +15031,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14994,7 +15056,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15006,7 +15068,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15019,7 +15081,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 type Location struct {
@@ -15035,7 +15097,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15047,7 +15109,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15060,7 +15122,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Location) GetCluster() string {
@@ -15108,7 +15170,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15120,7 +15182,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15133,7 +15195,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15157,7 +15219,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15169,7 +15231,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15182,7 +15244,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15254,7 +15316,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15266,7 +15328,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15279,7 +15341,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Complete) GetTask() string {
@@ -15514,7 +15576,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15526,7 +15588,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15539,7 +15601,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15596,7 +15658,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15608,7 +15670,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15621,7 +15683,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Item) GetKey() string {
@@ -15663,7 +15725,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15675,7 +15737,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15688,7 +15750,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -15722,7 +15784,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15734,7 +15796,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15747,7 +15809,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15796,7 +15858,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15808,7 +15870,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15821,7 +15883,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Executable) GetArch() string {
@@ -15849,7 +15911,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15861,7 +15923,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15874,7 +15936,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15909,7 +15971,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15921,7 +15983,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15934,7 +15996,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15970,7 +16032,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15982,7 +16044,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15995,7 +16057,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16036,7 +16098,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16048,7 +16110,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16061,7 +16123,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16089,7 +16151,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16101,7 +16163,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16114,7 +16176,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16150,7 +16212,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16162,7 +16224,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16175,7 +16237,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16216,7 +16278,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16228,7 +16290,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16241,7 +16303,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16267,6 +16329,7 @@ type Instruction struct {
 	//	*Instruction_Pace
 	//	*Instruction_EndRead
 	//	*Instruction_DroppedDraft
+	//	*Instruction_Piece
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -16274,7 +16337,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16286,7 +16349,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16299,7 +16362,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16417,6 +16480,15 @@ func (x *Instruction) GetDroppedDraft() *DraftName {
 	return nil
 }
 
+func (x *Instruction) GetPiece() *WavePiece {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Piece); ok {
+			return x.Piece
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -16471,6 +16543,10 @@ type Instruction_DroppedDraft struct {
 	DroppedDraft *DraftName `protobuf:"bytes,1240,opt,name=dropped_draft,json=droppedDraft,proto3,oneof"` // no task will continue this one of FromWorker.idle_drafts
 }
 
+type Instruction_Piece struct {
+	Piece *WavePiece `protobuf:"bytes,1260,opt,name=piece,proto3,oneof"` // of a batch; only for the holders of a sprint
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -16495,6 +16571,8 @@ func (*Instruction_EndRead) isInstruction_Do() {}
 
 func (*Instruction_DroppedDraft) isInstruction_Do() {}
 
+func (*Instruction_Piece) isInstruction_Do() {}
+
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`                                // a worker that sends nothing for this time is considered lost
@@ -16507,7 +16585,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16519,7 +16597,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16532,7 +16610,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -16630,7 +16708,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16642,7 +16720,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16655,7 +16733,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Assign) GetTask() string {
@@ -17044,13 +17122,17 @@ type StepPlace struct {
 	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                                    // the task runs no code, and reports all changes of the draft
 	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`             // the loop has OpenStep.store_every, so a killed process is no failure, also outside a stretch
 	SurvivesDrain bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"` // the loop stores the draft if its holder drains. From feature level 11
+	// In a sprint, rounds of a stretch run without tasks. These fields have its number, which no other sprint has.
+	// Such a task runs no code, and counts for its draft. From feature level 11, and only for workers of that level.
+	OpensSprint   uint64 `protobuf:"varint,35,opt,name=opens_sprint,json=opensSprint,proto3" json:"opens_sprint,omitempty"`       // the task is the pattern of the calls of its member, from this round on
+	ReportsSprint uint64 `protobuf:"varint,36,opt,name=reports_sprint,json=reportsSprint,proto3" json:"reports_sprint,omitempty"` // the task reports what its member has done in this round, which is the last one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17062,7 +17144,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17075,7 +17157,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17141,6 +17223,20 @@ func (x *StepPlace) GetSurvivesDrain() bool {
 	return false
 }
 
+func (x *StepPlace) GetOpensSprint() uint64 {
+	if x != nil {
+		return x.OpensSprint
+	}
+	return 0
+}
+
+func (x *StepPlace) GetReportsSprint() uint64 {
+	if x != nil {
+		return x.ReportsSprint
+	}
+	return 0
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -17156,7 +17252,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17168,7 +17264,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17181,7 +17277,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Dependency) GetTask() string {
@@ -17238,7 +17334,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17250,7 +17346,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17263,7 +17359,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -17298,7 +17394,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17310,7 +17406,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17323,7 +17419,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *TimerChange) GetName() string {
@@ -17352,7 +17448,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17364,7 +17460,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17377,7 +17473,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17408,7 +17504,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17420,7 +17516,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17433,7 +17529,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17473,7 +17569,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17485,7 +17581,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17498,7 +17594,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Shared) GetOwn() string {
@@ -17547,7 +17643,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17559,7 +17655,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17572,7 +17668,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -17601,7 +17697,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17613,7 +17709,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17626,7 +17722,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -17662,7 +17758,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17674,7 +17770,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17687,7 +17783,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17724,7 +17820,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17736,7 +17832,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17749,7 +17845,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -17796,7 +17892,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17808,7 +17904,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17821,7 +17917,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Commit) GetId() string {
@@ -17864,7 +17960,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17876,7 +17972,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17889,7 +17985,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -17940,7 +18036,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17952,7 +18048,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17965,7 +18061,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18007,7 +18103,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18019,7 +18115,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18032,7 +18128,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18060,7 +18156,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18072,7 +18168,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18085,7 +18181,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18118,7 +18214,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18130,7 +18226,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18143,7 +18239,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18202,7 +18298,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18214,7 +18310,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18227,7 +18323,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18281,7 +18377,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18293,7 +18389,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18306,7 +18402,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 type RemoveRequest struct {
@@ -18318,7 +18414,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18330,7 +18426,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18343,7 +18439,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18364,7 +18460,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18376,7 +18472,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18389,7 +18485,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18421,7 +18517,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18433,7 +18529,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18446,7 +18542,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 type TrustReply struct {
@@ -18458,7 +18554,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18470,7 +18566,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18483,7 +18579,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -18507,7 +18603,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18519,7 +18615,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18532,7 +18628,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Security) GetMode() string {
@@ -18585,7 +18681,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18597,7 +18693,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18610,7 +18706,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Token) GetId() string {
@@ -18716,7 +18812,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18728,7 +18824,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18741,7 +18837,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18775,7 +18871,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18787,7 +18883,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18800,7 +18896,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18819,7 +18915,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18831,7 +18927,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18844,7 +18940,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18863,7 +18959,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18875,7 +18971,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18888,7 +18984,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -18910,7 +19006,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18922,7 +19018,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18935,7 +19031,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18962,7 +19058,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18974,7 +19070,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18987,7 +19083,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19007,7 +19103,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19019,7 +19115,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19032,7 +19128,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19051,7 +19147,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19063,7 +19159,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19076,7 +19172,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19100,7 +19196,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19112,7 +19208,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19125,7 +19221,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19180,7 +19276,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19192,7 +19288,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19205,7 +19301,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -19224,7 +19320,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19236,7 +19332,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19249,7 +19345,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19262,7 +19358,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19274,7 +19370,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19287,7 +19383,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19309,7 +19405,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19321,7 +19417,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19334,7 +19430,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19367,7 +19463,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19379,7 +19475,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19392,7 +19488,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19405,7 +19501,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19417,7 +19513,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19430,7 +19526,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19458,7 +19554,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19470,7 +19566,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19483,7 +19579,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *OpenStep) GetId() string {
@@ -19555,7 +19651,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19567,7 +19663,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19580,7 +19676,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -19622,7 +19718,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19634,7 +19730,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19647,7 +19743,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *GetStep) GetId() string {
@@ -19687,7 +19783,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19699,7 +19795,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19712,7 +19808,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -19787,7 +19883,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19799,7 +19895,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19812,7 +19908,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -19924,7 +20020,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19936,7 +20032,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19949,7 +20045,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -19993,7 +20089,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20005,7 +20101,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20018,7 +20114,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20059,7 +20155,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20071,7 +20167,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20084,7 +20180,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20151,7 +20247,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20163,7 +20259,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20176,7 +20272,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *Step) GetId() string {
@@ -20492,7 +20588,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20504,7 +20600,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20517,7 +20613,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -21808,7 +21904,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\xc8\x04\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xf5\x04\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -21827,7 +21923,11 @@ const file_farm_proto_rawDesc = "" +
 	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\x12\x1f\n" +
 	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\x124\n" +
 	"\vidle_drafts\x18\xd8\t \x03(\v2\x12.farm.v1.DraftNameR\n" +
-	"idleDrafts\"C\n" +
+	"idleDrafts\x12+\n" +
+	"\x06pieces\x18\xec\t \x03(\v2\x12.farm.v1.WavePieceR\x06pieces\"3\n" +
+	"\tWavePiece\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
+	"\x04rest\x18\x02 \x01(\x04R\x04rest\"C\n" +
 	"\tDraftName\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
 	"\astretch\x18\x02 \x01(\x04R\astretch\"\x8d\x02\n" +
@@ -21997,7 +22097,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
 	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xa1\x04\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xce\x04\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -22012,7 +22112,8 @@ const file_farm_proto_rawDesc = "" +
 	"checkpoint\x12'\n" +
 	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04pace\x12\x1c\n" +
 	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendRead\x12:\n" +
-	"\rdropped_draft\x18\xd8\t \x01(\v2\x12.farm.v1.DraftNameH\x00R\fdroppedDraftB\x04\n" +
+	"\rdropped_draft\x18\xd8\t \x01(\v2\x12.farm.v1.DraftNameH\x00R\fdroppedDraft\x12+\n" +
+	"\x05piece\x18\xec\t \x01(\v2\x12.farm.v1.WavePieceH\x00R\x05pieceB\x04\n" +
 	"\x02do\"p\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
@@ -22082,7 +22183,7 @@ const file_farm_proto_rawDesc = "" +
 	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
 	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\"\x80\x02\n" +
+	"knowsSteps\"\xca\x02\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -22094,7 +22195,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x06stores\x18  \x01(\bR\x06stores\x12\x1d\n" +
 	"\n" +
 	"may_repeat\x18! \x01(\bR\tmayRepeat\x12%\n" +
-	"\x0esurvives_drain\x18\" \x01(\bR\rsurvivesDrain\"\xc3\x01\n" +
+	"\x0esurvives_drain\x18\" \x01(\bR\rsurvivesDrain\x12!\n" +
+	"\fopens_sprint\x18# \x01(\x04R\vopensSprint\x12%\n" +
+	"\x0ereports_sprint\x18$ \x01(\x04R\rreportsSprint\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -22479,7 +22582,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 231)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 232)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -22627,96 +22730,97 @@ var file_farm_proto_goTypes = []any{
 	(*Output)(nil),            // 143: farm.v1.Output
 	(*Progress)(nil),          // 144: farm.v1.Progress
 	(*FromWorker)(nil),        // 145: farm.v1.FromWorker
-	(*DraftName)(nil),         // 146: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 147: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 148: farm.v1.CheckpointReply
-	(*Use)(nil),               // 149: farm.v1.Use
-	(*SlotShortage)(nil),      // 150: farm.v1.SlotShortage
-	(*Slots)(nil),             // 151: farm.v1.Slots
-	(*Hello)(nil),             // 152: farm.v1.Hello
-	(*Resources)(nil),         // 153: farm.v1.Resources
-	(*Usage)(nil),             // 154: farm.v1.Usage
-	(*LocateRequest)(nil),     // 155: farm.v1.LocateRequest
-	(*Location)(nil),          // 156: farm.v1.Location
-	(*Piece)(nil),             // 157: farm.v1.Piece
-	(*AttemptRef)(nil),        // 158: farm.v1.AttemptRef
-	(*Complete)(nil),          // 159: farm.v1.Complete
-	(*Condition)(nil),         // 160: farm.v1.Condition
-	(*Item)(nil),              // 161: farm.v1.Item
-	(*Manifest)(nil),          // 162: farm.v1.Manifest
-	(*Attachments)(nil),       // 163: farm.v1.Attachments
-	(*Executable)(nil),        // 164: farm.v1.Executable
-	(*OfferParts)(nil),        // 165: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 166: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 167: farm.v1.PutParts
-	(*PartsKept)(nil),         // 168: farm.v1.PartsKept
-	(*GetParts)(nil),          // 169: farm.v1.GetParts
-	(*PartsFound)(nil),        // 170: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 171: farm.v1.ToWorker
-	(*Instruction)(nil),       // 172: farm.v1.Instruction
-	(*Welcome)(nil),           // 173: farm.v1.Welcome
-	(*Assign)(nil),            // 174: farm.v1.Assign
-	(*StepPlace)(nil),         // 175: farm.v1.StepPlace
-	(*Dependency)(nil),        // 176: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 177: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 178: farm.v1.TimerChange
-	(*Misfit)(nil),            // 179: farm.v1.Misfit
-	(*Load)(nil),              // 180: farm.v1.Load
-	(*Shared)(nil),            // 181: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 182: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 183: farm.v1.Stamp
-	(*Access)(nil),            // 184: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 185: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 186: farm.v1.Commit
-	(*ReadVariables)(nil),     // 187: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 188: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 189: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 190: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 191: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 192: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 193: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 194: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 195: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 196: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 197: farm.v1.TrustReply
-	(*Security)(nil),          // 198: farm.v1.Security
-	(*Token)(nil),             // 199: farm.v1.Token
-	(*CreateToken)(nil),       // 200: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 201: farm.v1.ListTokens
-	(*TokenList)(nil),         // 202: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 203: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 204: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 205: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 206: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 207: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 208: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 209: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 210: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 211: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 212: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 213: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 214: farm.v1.BackupData
-	(*OpenStep)(nil),          // 215: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 216: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 217: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 218: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 219: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 220: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 221: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 222: farm.v1.ListLoops
-	(*Step)(nil),              // 223: farm.v1.Step
-	(*LoopList)(nil),          // 224: farm.v1.LoopList
-	nil,                       // 225: farm.v1.Work.ArgsEntry
-	nil,                       // 226: farm.v1.Work.FilesEntry
-	nil,                       // 227: farm.v1.Submit.ResourcesEntry
-	nil,                       // 228: farm.v1.JobSpec.FilesEntry
-	nil,                       // 229: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 230: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 231: farm.v1.Overview.TasksEntry
-	nil,                       // 232: farm.v1.TaskWork.FilesEntry
-	nil,                       // 233: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 234: farm.v1.Resources.CountedEntry
-	nil,                       // 235: farm.v1.Step.ObstaclesEntry
+	(*WavePiece)(nil),         // 146: farm.v1.WavePiece
+	(*DraftName)(nil),         // 147: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 148: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 149: farm.v1.CheckpointReply
+	(*Use)(nil),               // 150: farm.v1.Use
+	(*SlotShortage)(nil),      // 151: farm.v1.SlotShortage
+	(*Slots)(nil),             // 152: farm.v1.Slots
+	(*Hello)(nil),             // 153: farm.v1.Hello
+	(*Resources)(nil),         // 154: farm.v1.Resources
+	(*Usage)(nil),             // 155: farm.v1.Usage
+	(*LocateRequest)(nil),     // 156: farm.v1.LocateRequest
+	(*Location)(nil),          // 157: farm.v1.Location
+	(*Piece)(nil),             // 158: farm.v1.Piece
+	(*AttemptRef)(nil),        // 159: farm.v1.AttemptRef
+	(*Complete)(nil),          // 160: farm.v1.Complete
+	(*Condition)(nil),         // 161: farm.v1.Condition
+	(*Item)(nil),              // 162: farm.v1.Item
+	(*Manifest)(nil),          // 163: farm.v1.Manifest
+	(*Attachments)(nil),       // 164: farm.v1.Attachments
+	(*Executable)(nil),        // 165: farm.v1.Executable
+	(*OfferParts)(nil),        // 166: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 167: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 168: farm.v1.PutParts
+	(*PartsKept)(nil),         // 169: farm.v1.PartsKept
+	(*GetParts)(nil),          // 170: farm.v1.GetParts
+	(*PartsFound)(nil),        // 171: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 172: farm.v1.ToWorker
+	(*Instruction)(nil),       // 173: farm.v1.Instruction
+	(*Welcome)(nil),           // 174: farm.v1.Welcome
+	(*Assign)(nil),            // 175: farm.v1.Assign
+	(*StepPlace)(nil),         // 176: farm.v1.StepPlace
+	(*Dependency)(nil),        // 177: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 178: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 179: farm.v1.TimerChange
+	(*Misfit)(nil),            // 180: farm.v1.Misfit
+	(*Load)(nil),              // 181: farm.v1.Load
+	(*Shared)(nil),            // 182: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 183: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 184: farm.v1.Stamp
+	(*Access)(nil),            // 185: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 186: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 187: farm.v1.Commit
+	(*ReadVariables)(nil),     // 188: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 189: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 190: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 191: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 192: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 193: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 194: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 195: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 196: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 197: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 198: farm.v1.TrustReply
+	(*Security)(nil),          // 199: farm.v1.Security
+	(*Token)(nil),             // 200: farm.v1.Token
+	(*CreateToken)(nil),       // 201: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 202: farm.v1.ListTokens
+	(*TokenList)(nil),         // 203: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 204: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 205: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 206: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 207: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 208: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 209: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 210: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 211: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 212: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 213: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 214: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 215: farm.v1.BackupData
+	(*OpenStep)(nil),          // 216: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 217: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 218: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 219: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 220: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 221: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 222: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 223: farm.v1.ListLoops
+	(*Step)(nil),              // 224: farm.v1.Step
+	(*LoopList)(nil),          // 225: farm.v1.LoopList
+	nil,                       // 226: farm.v1.Work.ArgsEntry
+	nil,                       // 227: farm.v1.Work.FilesEntry
+	nil,                       // 228: farm.v1.Submit.ResourcesEntry
+	nil,                       // 229: farm.v1.JobSpec.FilesEntry
+	nil,                       // 230: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 231: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 232: farm.v1.Overview.TasksEntry
+	nil,                       // 233: farm.v1.TaskWork.FilesEntry
+	nil,                       // 234: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 235: farm.v1.Resources.CountedEntry
+	nil,                       // 236: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -22737,10 +22841,10 @@ var file_farm_proto_depIdxs = []int32{
 	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	215, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	216, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	217, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	222, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	216, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	217, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	218, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	223, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -22751,8 +22855,8 @@ var file_farm_proto_depIdxs = []int32{
 	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	187, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	186, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	188, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	187, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -22782,16 +22886,16 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	200, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	201, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	203, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	205, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	204, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	206, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	209, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	210, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	211, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	212, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	201, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	202, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	204, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	206, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	205, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	207, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	210, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	211, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	212, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	213, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	128, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	129, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
@@ -22804,10 +22908,10 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	223, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	224, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	224, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	225, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	188, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	189, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	109, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	110, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -22824,21 +22928,21 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	139, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	198, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	202, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	207, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	199, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	203, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	208, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	225, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	226, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	226, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	227, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
 	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	227, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	163, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	228, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	164, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -22856,13 +22960,13 @@ var file_farm_proto_depIdxs = []int32{
 	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	162, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	161, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	163, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	162, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	228, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	163, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	229, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	229, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	164, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	230, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
@@ -22870,22 +22974,22 @@ var file_farm_proto_depIdxs = []int32{
 	125, // 148: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
 	81,  // 149: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	81,  // 150: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	162, // 151: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	162, // 152: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	163, // 151: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	163, // 152: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	144, // 153: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	77,  // 154: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	13,  // 155: farm.v1.Task.options:type_name -> farm.v1.Submit
-	162, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	230, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	163, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	231, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	11,  // 158: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	12,  // 159: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	80,  // 160: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
 	78,  // 161: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	154, // 162: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	155, // 162: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
 	78,  // 163: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	81,  // 164: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	81,  // 165: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	162, // 166: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	163, // 166: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	12,  // 167: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
 	80,  // 168: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
 	78,  // 169: farm.v1.InputError.error:type_name -> farm.v1.TaskError
@@ -22899,7 +23003,7 @@ var file_farm_proto_depIdxs = []int32{
 	76,  // 177: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	76,  // 178: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	91,  // 179: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	231, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	232, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	94,  // 181: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	95,  // 182: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	95,  // 183: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -22912,20 +23016,20 @@ var file_farm_proto_depIdxs = []int32{
 	95,  // 190: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	118, // 191: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
 	99,  // 192: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	154, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	155, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	10,  // 194: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	232, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	163, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	233, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	164, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	104, // 197: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	105, // 198: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	162, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	163, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	109, // 200: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	114, // 201: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	115, // 202: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	161, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	162, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	111, // 204: farm.v1.History.versions:type_name -> farm.v1.Version
 	76,  // 205: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	233, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	234, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
 	61,  // 207: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	70,  // 208: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
 	119, // 209: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
@@ -22935,157 +23039,159 @@ var file_farm_proto_depIdxs = []int32{
 	130, // 213: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	139, // 214: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	39,  // 215: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	198, // 216: farm.v1.Status.security:type_name -> farm.v1.Security
+	199, // 216: farm.v1.Status.security:type_name -> farm.v1.Security
 	126, // 217: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	123, // 218: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	124, // 219: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	138, // 220: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	190, // 221: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	191, // 221: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	127, // 222: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	131, // 223: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	153, // 224: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	153, // 225: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	154, // 224: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	154, // 225: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
 	140, // 226: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
 	143, // 227: farm.v1.Event.output:type_name -> farm.v1.Output
 	144, // 228: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	76,  // 229: farm.v1.Event.task:type_name -> farm.v1.Task
-	152, // 230: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	159, // 231: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	158, // 232: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	158, // 233: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	153, // 230: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	160, // 231: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	159, // 232: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	159, // 233: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	143, // 234: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	144, // 235: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	151, // 236: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	147, // 237: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	149, // 238: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	146, // 239: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	162, // 240: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 241: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	162, // 242: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	150, // 243: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	158, // 244: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	158, // 245: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	153, // 246: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	234, // 247: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 248: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	161, // 249: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 250: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 251: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	178, // 252: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	179, // 253: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	184, // 254: farm.v1.Complete.access:type_name -> farm.v1.Access
-	160, // 255: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	162, // 256: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	154, // 257: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	162, // 258: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	162, // 259: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	164, // 260: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	162, // 261: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	162, // 262: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	162, // 263: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	162, // 264: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	162, // 265: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 266: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 267: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 268: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	172, // 269: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	173, // 270: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	174, // 271: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	158, // 272: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	158, // 273: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	158, // 274: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	158, // 275: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	148, // 276: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	173, // 277: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	146, // 278: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	61,  // 279: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	180, // 280: farm.v1.Assign.load:type_name -> farm.v1.Load
-	181, // 281: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	162, // 282: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	176, // 283: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	177, // 284: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	153, // 285: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	163, // 286: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	175, // 287: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	162, // 288: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	161, // 289: farm.v1.Load.items:type_name -> farm.v1.Item
-	182, // 290: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	158, // 291: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	183, // 292: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	161, // 293: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	183, // 294: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	185, // 295: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 296: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	161, // 297: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	184, // 298: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 299: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	183, // 300: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	183, // 301: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	189, // 302: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 303: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 304: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	190, // 305: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	190, // 306: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 307: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	199, // 308: farm.v1.Security.token:type_name -> farm.v1.Token
-	199, // 309: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	199, // 310: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	208, // 311: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 312: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 313: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	218, // 314: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	220, // 315: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	221, // 316: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	162, // 317: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	220, // 318: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	219, // 319: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	235, // 320: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 321: farm.v1.Step.failed:type_name -> farm.v1.Task
-	223, // 322: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	223, // 323: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 324: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 325: farm.v1.Farm.One:input_type -> farm.v1.Call
-	141, // 326: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	213, // 327: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	145, // 328: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	155, // 329: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	157, // 330: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	165, // 331: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	167, // 332: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	169, // 333: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 334: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	169, // 335: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	134, // 336: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	136, // 337: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	191, // 338: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	192, // 339: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	194, // 340: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	193, // 341: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	196, // 342: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 343: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 344: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	142, // 345: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	214, // 346: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	171, // 347: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	156, // 348: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	157, // 349: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	166, // 350: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	168, // 351: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	170, // 352: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	133, // 353: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	170, // 354: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	135, // 355: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	137, // 356: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	130, // 357: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	195, // 358: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	195, // 359: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	195, // 360: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	197, // 361: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	343, // [343:362] is the sub-list for method output_type
-	324, // [324:343] is the sub-list for method input_type
-	324, // [324:324] is the sub-list for extension type_name
-	324, // [324:324] is the sub-list for extension extendee
-	0,   // [0:324] is the sub-list for field type_name
+	152, // 236: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	148, // 237: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	150, // 238: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	147, // 239: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	146, // 240: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	163, // 241: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 242: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	163, // 243: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	151, // 244: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	159, // 245: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	159, // 246: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	154, // 247: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	235, // 248: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 249: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	162, // 250: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 251: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 252: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	179, // 253: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	180, // 254: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	185, // 255: farm.v1.Complete.access:type_name -> farm.v1.Access
+	161, // 256: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	163, // 257: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	155, // 258: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	163, // 259: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	163, // 260: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	165, // 261: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	163, // 262: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	163, // 263: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	163, // 264: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	163, // 265: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	163, // 266: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 267: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 268: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 269: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	173, // 270: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	174, // 271: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	175, // 272: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	159, // 273: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	159, // 274: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	159, // 275: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	159, // 276: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	149, // 277: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	174, // 278: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	147, // 279: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	146, // 280: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	61,  // 281: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	181, // 282: farm.v1.Assign.load:type_name -> farm.v1.Load
+	182, // 283: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	163, // 284: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	177, // 285: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	178, // 286: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	154, // 287: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	164, // 288: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	176, // 289: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	163, // 290: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	162, // 291: farm.v1.Load.items:type_name -> farm.v1.Item
+	183, // 292: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	159, // 293: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	184, // 294: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	162, // 295: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	184, // 296: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	186, // 297: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 298: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	162, // 299: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	185, // 300: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 301: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	184, // 302: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	184, // 303: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	190, // 304: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 305: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 306: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	191, // 307: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	191, // 308: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 309: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	200, // 310: farm.v1.Security.token:type_name -> farm.v1.Token
+	200, // 311: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	200, // 312: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	209, // 313: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 314: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 315: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	219, // 316: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	221, // 317: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	222, // 318: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	163, // 319: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	221, // 320: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	220, // 321: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	236, // 322: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 323: farm.v1.Step.failed:type_name -> farm.v1.Task
+	224, // 324: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	224, // 325: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 326: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 327: farm.v1.Farm.One:input_type -> farm.v1.Call
+	141, // 328: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	214, // 329: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	145, // 330: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	156, // 331: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	158, // 332: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	166, // 333: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	168, // 334: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	170, // 335: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 336: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	170, // 337: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	134, // 338: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	136, // 339: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	192, // 340: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	193, // 341: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	195, // 342: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	194, // 343: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	197, // 344: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 345: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 346: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	142, // 347: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	215, // 348: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	172, // 349: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	157, // 350: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	158, // 351: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	167, // 352: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	169, // 353: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	171, // 354: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	133, // 355: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	171, // 356: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	135, // 357: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	137, // 358: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	130, // 359: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	196, // 360: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	196, // 361: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	196, // 362: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	198, // 363: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	345, // [345:364] is the sub-list for method output_type
+	326, // [326:345] is the sub-list for method input_type
+	326, // [326:326] is the sub-list for extension type_name
+	326, // [326:326] is the sub-list for extension extendee
+	0,   // [0:326] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23213,7 +23319,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[167].OneofWrappers = []any{
+	file_farm_proto_msgTypes[168].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -23226,15 +23332,16 @@ func file_farm_proto_init() {
 		(*Instruction_Pace)(nil),
 		(*Instruction_EndRead)(nil),
 		(*Instruction_DroppedDraft)(nil),
+		(*Instruction_Piece)(nil),
 	}
-	file_farm_proto_msgTypes[186].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[187].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   231,
+			NumMessages:   232,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

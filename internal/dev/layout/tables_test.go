@@ -56,6 +56,7 @@ var groups = []place{
 	{pkg: "internal/run/kindtest", tests: shared("embedded", "tasks", "internal/run/agent/...", "internal/leaderstream")},
 	{pkg: "internal/work/slow", uses: []string{"api", "internal/wire/changes"}},
 	{pkg: "internal/work/round", uses: []string{"internal/wire", "internal/wire/frame"}},
+	{pkg: "internal/work/wave", uses: []string{"internal/wire", "internal/wire/frame"}},
 	{pkg: "internal/work/...", uses: []string{"api", "internal/work/..."}},
 	{pkg: "internal/command/...", uses: []string{"api", "internal/command/...", "internal/work/...", "internal/base/sys/...", "internal/base/text/advice"}},
 	{pkg: "internal/run/sandbox/launcher", uses: []string{"internal/run/sandbox/restrict", "internal/run/sandbox/role", "internal/wire"}},

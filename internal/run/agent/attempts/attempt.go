@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/work/wave"
 )
 
 // Key identifies an attempt.
@@ -49,6 +50,15 @@ type Attempt struct {
 	Pooled      bool // it uses a slot of its deployment, see Pool
 	LacksMemory bool // the worker has refused it memory, so its task will probably start again
 	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
+
+	// InSprint means that the tracker has created the attempt for one wave, and that the leader does not know it. Nobody
+	// can watch its output. Its messages keep their arguments, however large, because most never enter a report.
+	InSprint bool
+	// Further has the letters that follow Work in a sprint. The executor may deliver the first ones in the same exchange
+	// with its process, and sets FurtherBegun to their number. It stops at a failure, which is therefore that of the
+	// last letter that it has begun. The timeout and all limits count for each letter.
+	Further      []wave.Letter
+	FurtherBegun int
 
 	execution    Execution // nil before the start
 	pool         *Pool     // nil before the start, and unless it is Pooled

@@ -1,0 +1,61 @@
+package wave
+
+import (
+	"errors"
+	"iter"
+)
+
+const (
+	// PieceBytes is the greatest size of a piece. Heartbeats and other messages can pass between two pieces.
+	PieceBytes = 1 << 20
+	// MaxBytes is the greatest size of an encoded batch or answer.
+	MaxBytes = 256 << 20
+)
+
+// ErrPieces means that pieces do not fit together, or exceed their limit.
+var ErrPieces = errors.New("the pieces of a wave are invalid")
+
+// Pieces cuts a batch or an answer into messages of a stream. Each comes with the number of bytes after it.
+func Pieces(whole []byte) iter.Seq2[[]byte, uint64] {
+	return func(yield func([]byte, uint64) bool) {
+		for rest := whole; len(rest) > 0; {
+			n := min(len(rest), PieceBytes)
+			if !yield(rest[:n:n], uint64(len(rest)-n)) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
+// Joiner is the opposite of Pieces. Each stream needs its own.
+type Joiner struct {
+	head []byte
+	rest uint64
+}
+
+// Add returns the whole after its last piece, and nil before. It refuses a whole of more than limit bytes at its first piece.
+func (j *Joiner) Add(piece []byte, rest, limit uint64) ([]byte, error) {
+	size := uint64(len(piece))
+	switch {
+	case size == 0, rest > limit:
+		return nil, ErrPieces
+	case j.head != nil:
+		if size+rest != j.rest {
+			return nil, ErrPieces
+		}
+	case size+rest > limit:
+		return nil, ErrPieces
+	case rest == 0:
+		return piece, nil
+	default:
+		j.head = make([]byte, 0, size+rest)
+	}
+	j.head, j.rest = append(j.head, piece...), rest
+	if rest > 0 {
+		return nil, nil
+	}
+	whole := j.head
+	j.head = nil
+	return whole, nil
+}

@@ -1,0 +1,148 @@
+// Package wave has the messages of a sprint, in which the rounds of a stretch run outside the log.
+//
+// For each wave, the leader sends a [Batch] to each worker that has calls in it, and awaits one [Answer] from each.
+// Wave 0 of a round runs the parts. Each further wave delivers the letters of the wave before. A receiver gets its letters
+// in the order of the senders' positions, and then in the order of sending.
+//
+// A worker keeps all that its members have sent in a wave until it gets a later wave. So the leader can end the sprint with
+// any wave, and forget the letters that it has: the tasks that report the sprint submit them to the log.
+package wave
+
+import (
+	"farm/internal/wire"
+	"farm/internal/wire/frame"
+)
+
+// Place names one wave of a sprint.
+type Place struct {
+	Sprint uint64 // as in api.StepPlace
+	Round  uint64
+	Wave   uint64 // 0 for the parts
+}
+
+func (p Place) append(b []byte) []byte {
+	b = wire.AppendUint(b, p.Sprint)
+	b = wire.AppendUint(b, p.Round)
+	return wire.AppendUint(b, p.Wave)
+}
+
+func readPlace(r *wire.Reader) Place {
+	return Place{Sprint: r.Uint(), Round: r.Uint(), Wave: r.Uint()}
+}
+
+// Order is what a batch tells a worker to do.
+type Order byte
+
+// Orders of the leader.
+const (
+	// Run starts the wave. The worker answers when its members have made all their calls.
+	Run Order = iota
+	// End means that this wave is the last one. All workers of the sprint get it, also those without calls in the wave.
+	// A worker that still has calls in it makes them all, and the reporting tasks wait for them. End has no answer.
+	End
+	// Abandon means that the stretch is lost. The worker stops its calls, and does not answer.
+	Abandon
+)
+
+// Batch is a message of the leader to a worker.
+type Batch struct {
+	Place
+	Order Order
+
+	Members []string // those on this worker, by position; only in its first batch
+	Room    uint64   // greatest size of the letters in the answer, see SizeOf
+	Letters []Letter // from other workers
+}
+
+// Encode returns the bytes of a batch.
+func (b *Batch) Encode() []byte {
+	p := b.Place.append(nil)
+	p = append(p, byte(b.Order))
+	p = frame.AppendStrings(p, b.Members)
+	p = wire.AppendUint(p, b.Room)
+	return AppendLetters(p, b.Letters)
+}
+
+// DecodeBatch is the opposite of Encode. The letters share the memory of the input.
+func DecodeBatch(p []byte) (*Batch, error) {
+	r := wire.NewReader(p)
+	b := &Batch{Place: readPlace(r), Order: Order(r.Byte())}
+	b.Members = frame.ReadStrings(r)
+	b.Room = r.Uint()
+	b.Letters = ReadLetters(r)
+	if b.Order > Abandon {
+		return nil, frame.ErrInvalid
+	}
+	return b, r.Done()
+}
+
+// Exit is a reason why a worker ends a sprint. A greater one includes the effect of a smaller one.
+type Exit byte
+
+// Reasons to end a sprint.
+const (
+	NoExit Exit = iota
+	// AfterRound asks for a store: a part has created files, or the drafts have no room to grow, or the worker will stop.
+	AfterRound
+	// FullWave means that the letters exceed Batch.Room. From here on, the sprint ends with the wave, and the answer has no letters.
+	FullWave
+	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
+	OtherSubtask
+	// Failure means that a call has failed.
+	Failure
+)
+
+// EndsWave reports whether no further wave can run in the sprint.
+func (e Exit) EndsWave() bool { return e >= FullWave }
+
+// Note is the outcome of a call, as far as the journal of the loop keeps it.
+type Note struct {
+	Position int
+	Outcome  []byte // encoded api.Outcome
+}
+
+// Answer is the message of a worker to the leader after a wave.
+type Answer struct {
+	Place
+	// Lost is the reason why the worker cannot continue the stretch, or empty. Such an answer can come at any time,
+	// and only its Sprint counts.
+	Lost string
+	Exit Exit
+
+	Delivered uint64 // letters that its members have got in this wave
+	Local     uint64 // letters for the next wave that stay on the worker
+	Votes     uint64 // its members that have voted in this round
+	Notes     []Note
+	Letters   []Letter // for other workers, by the sender's position and then in the order of sending
+}
+
+// Encode returns the bytes of an answer.
+func (a *Answer) Encode() []byte {
+	p := a.Place.append(nil)
+	p = wire.AppendString(p, a.Lost)
+	p = append(p, byte(a.Exit))
+	p = wire.AppendUint(p, a.Delivered)
+	p = wire.AppendUint(p, a.Local)
+	p = wire.AppendUint(p, a.Votes)
+	p = wire.AppendUint(p, uint64(len(a.Notes)))
+	for _, n := range a.Notes {
+		p = wire.AppendUint(p, uint64(n.Position))
+		p = wire.AppendBytes(p, n.Outcome)
+	}
+	return AppendLetters(p, a.Letters)
+}
+
+// DecodeAnswer is the opposite of Encode. The notes and letters share the memory of the input.
+func DecodeAnswer(p []byte) (*Answer, error) {
+	r := wire.NewReader(p)
+	a := &Answer{Place: readPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
+	a.Delivered, a.Local, a.Votes = r.Uint(), r.Uint(), r.Uint()
+	for range r.Count() {
+		a.Notes = append(a.Notes, Note{Position: int(r.Uint()), Outcome: r.Bytes()})
+	}
+	a.Letters = ReadLetters(r)
+	if a.Exit > Failure {
+		return nil, frame.ErrInvalid
+	}
+	return a, r.Done()
+}
