@@ -39,25 +39,31 @@ const (
 	Run Order = iota
 	// End means that this wave is the last one. All workers of the sprint get it, also those without calls in the wave.
 	// A worker that still has calls in it makes them all, and the reporting tasks wait for them. End has no answer.
+	// It precedes the first reporting task on each stream, so it can come twice.
 	End
 	// Abandon means that the stretch is lost. The worker stops its calls, and does not answer.
 	Abandon
+	// Repeat is like Run, but a worker that has begun the wave ignores it. It precedes End on a new stream.
+	Repeat
 )
 
 // Batch is a message of the leader to a worker.
 type Batch struct {
 	Place
 	Order Order
+	// Unheard means with End that the leader has not used the worker's answer to this wave. The worker must have
+	// begun the wave, and its reporting tasks carry the notes.
+	Unheard bool
 
 	Members []string // those on this worker, by position; only in its first batch
-	Room    uint64   // greatest size of the letters in the answer, see SizeOf
+	Room    uint64   // greatest size of the letters and notes in the answer, see SizeOf
 	Letters []Letter // from other workers
 }
 
 // Encode returns the bytes of a batch.
 func (b *Batch) Encode() []byte {
 	p := b.Place.append(nil)
-	p = append(p, byte(b.Order))
+	p = wire.AppendBool(append(p, byte(b.Order)), b.Unheard)
 	p = frame.AppendStrings(p, b.Members)
 	p = wire.AppendUint(p, b.Room)
 	return AppendLetters(p, b.Letters)
@@ -66,11 +72,11 @@ func (b *Batch) Encode() []byte {
 // DecodeBatch is the opposite of Encode. The letters share the memory of the input.
 func DecodeBatch(p []byte) (*Batch, error) {
 	r := wire.NewReader(p)
-	b := &Batch{Place: readPlace(r), Order: Order(r.Byte())}
+	b := &Batch{Place: readPlace(r), Order: Order(r.Byte()), Unheard: r.Bool()}
 	b.Members = frame.ReadStrings(r)
 	b.Room = r.Uint()
 	b.Letters = ReadLetters(r)
-	if b.Order > Abandon {
+	if b.Order > Repeat {
 		return nil, frame.ErrInvalid
 	}
 	return b, r.Done()
@@ -84,7 +90,8 @@ const (
 	NoExit Exit = iota
 	// AfterRound asks for a store: a part has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
-	// FullWave means that the letters exceed Batch.Room. From here on, the sprint ends with the wave, and the answer has no letters.
+	// FullWave means that the answer would exceed Batch.Room. From here on, the sprint ends with the wave, and the answer has
+	// neither letters nor notes.
 	FullWave
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask
