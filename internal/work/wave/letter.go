@@ -8,8 +8,14 @@ import (
 	"farm/internal/wire/frame"
 )
 
-// letterBytes is the size that a letter has without its body. It is about the memory of a Letter.
-const letterBytes = 80
+// Sizes that a letter and an argument have without their content. They are about the memory after decoding.
+const (
+	letterBytes   = 80
+	argumentBytes = 24
+)
+
+// trustedLetters is the number of letters for which a decoder takes memory before it has seen them.
+const trustedLetters = 1 << 14
 
 // Letter is a message without options between two members of a group.
 type Letter struct {
@@ -20,7 +26,7 @@ type Letter struct {
 
 // BodyBytes returns the size of the call and its arguments.
 func (l *Letter) BodyBytes() int {
-	n := len(l.Call)
+	n := len(l.Call) + argumentBytes*(len(l.Inputs)+len(l.Encoded))
 	for _, b := range l.Inputs {
 		n += len(b)
 	}
@@ -39,7 +45,7 @@ func repeats(list []Letter, i int) bool {
 	return a.Call == b.Call && slices.EqualFunc(a.Encoded, b.Encoded, bytes.Equal) && slices.EqualFunc(a.Inputs, b.Inputs, bytes.Equal)
 }
 
-// SizeOf returns the bytes that a list counts for Batch.Room.
+// SizeOf returns the bytes that a list counts for Batch.Room. Its encoding has at most one byte more.
 func SizeOf(list []Letter) int {
 	n := letterBytes * len(list)
 	for i := range list {
@@ -68,10 +74,13 @@ func AppendLetters(b []byte, list []Letter) []byte {
 }
 
 // ReadLetters is the opposite of AppendLetters. The arguments share the memory of the input. The caller must check the positions.
+//
+// Three bytes can decode to a hundred. So it leaves the letters beyond MaxLetters unread, which wire.Reader.Done refuses.
 func ReadLetters(r *wire.Reader) []Letter {
-	var list []Letter
+	n := min(r.Count(), MaxLetters)
+	list := slices.Grow([]Letter(nil), min(n, trustedLetters))
 	var l Letter
-	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+	for ; n > 0 && r.Err() == nil; n-- {
 		l.From, l.To = int(r.Uint()), int(r.Uint())
 		if isRepeated := r.Bool(); !isRepeated {
 			if call := r.Bytes(); string(call) != l.Call { // most letters can share the string

@@ -13,6 +13,17 @@ import (
 	"farm/internal/wire/frame"
 )
 
+// Limits that the leader and the workers share.
+const (
+	// MaxUndelivered is the greatest number of subtasks in the report of a sprint. They come from all
+	// calls of one member in the last wave, so the limit of a single task would be too low.
+	MaxUndelivered = 20_000
+	// MaxUndeliveredBytes is their greatest size together, without attached arguments.
+	MaxUndeliveredBytes = 4 << 20
+	// MaxLetters is the greatest number of letters, or of notes, in one batch or answer.
+	MaxLetters = 1 << 20
+)
+
 // Place names one wave of a sprint.
 type Place struct {
 	Sprint uint64 // as in api.StepPlace
@@ -102,11 +113,17 @@ const (
 // EndsWave reports whether no further wave can run in the sprint.
 func (e Exit) EndsWave() bool { return e >= FullWave }
 
-// Note is the outcome of a call, as far as the journal of the loop keeps it.
+// Note is the outcome of a member's calls in one wave, as far as the journal of the loop keeps it.
 type Note struct {
 	Position int
 	Outcome  []byte // encoded api.Outcome
 }
+
+// noteBytes is the size that a note has without its outcome.
+const noteBytes = 32
+
+// Size returns the bytes that a note counts for Batch.Room.
+func (n Note) Size() int { return noteBytes + len(n.Outcome) }
 
 // Answer is the message of a worker to the leader after a wave.
 type Answer struct {
@@ -144,7 +161,11 @@ func DecodeAnswer(p []byte) (*Answer, error) {
 	r := wire.NewReader(p)
 	a := &Answer{Place: readPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
 	a.Delivered, a.Local, a.Votes = r.Uint(), r.Uint(), r.Uint()
-	for range r.Count() {
+	notes := r.Count()
+	if notes > MaxLetters {
+		return nil, frame.ErrInvalid
+	}
+	for range notes {
 		a.Notes = append(a.Notes, Note{Position: int(r.Uint()), Outcome: r.Bytes()})
 	}
 	a.Letters = ReadLetters(r)
