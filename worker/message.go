@@ -31,17 +31,31 @@ func argumentBytes(s *api.Submit) (size int) {
 }
 
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit into a report.
-func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) (chunks []chunk.Chunk, f *outcome.Failure) {
+func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+	return e.attachBeyond(in, subtasks, namespace.MaxSubmissionBytes)
+}
+
+// Attach implements agent.Attacher.
+func (e *cellExecutor) Attach(in *api.Assign, subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
+	chunks, f := e.attachBeyond(in, subtasks, bytes)
+	if f != nil {
+		return nil, runner.TaskError{Failure: f}
+	}
+	return chunks, nil
+}
+
+// attachBeyond is attachArguments for a report with room for so many bytes of subtasks.
+func (e *cellExecutor) attachBeyond(in *api.Assign, subtasks []*api.Submit, room int) (chunks []chunk.Chunk, f *outcome.Failure) {
 	size := 0
 	for _, s := range subtasks {
 		size += proto.Size(s)
 	}
-	if size <= namespace.MaxSubmissionBytes {
+	if size <= room {
 		return nil, nil
 	}
 	largestFirst := func(a, b *api.Submit) int { return cmp.Compare(argumentBytes(b), argumentBytes(a)) }
 	for _, s := range slices.SortedStableFunc(slices.Values(subtasks), largestFirst) {
-		if size <= namespace.MaxSubmissionBytes || argumentBytes(s) == 0 {
+		if size <= room || argumentBytes(s) == 0 {
 			break
 		}
 		if !in.MayAttachArguments || e.cfg.Parts == nil {

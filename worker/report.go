@@ -138,7 +138,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Repor
 	switch {
 	case f == nil:
 		f = e.fillSuccess(r, a, res.response)
-		if f == nil {
+		if f == nil && !a.InSprint {
 			arguments, f = e.attachArguments(a.Assign, r.Submits)
 		}
 		if f != nil {

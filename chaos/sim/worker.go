@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/run/agent/attempts"
+	"farm/internal/work/wave"
 	"farm/scheduler"
 )
 
@@ -261,6 +262,13 @@ func (k *worker) Report(r *api.Complete) {
 
 // ReportSoon implements attempts.Outbox.
 func (k *worker) ReportSoon(r *api.Complete) { k.Report(r) }
+
+// Answer implements attempts.Outbox.
+func (k *worker) Answer(encoded []byte) {
+	for data, rest := range wave.Pieces(encoded) {
+		k.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
+	}
+}
 
 // Return implements attempts.Outbox.
 func (k *worker) Return(a *api.AttemptRef) {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/work/wave"
 )
 
 const (
@@ -43,6 +44,7 @@ type Outbox struct {
 	delays       int // times that sendDelay has passed for the next message
 
 	checkpoints []*api.CheckpointRequest // requests for the next messages
+	pieces      []*api.WavePiece         // of answers in sprints, for the next messages
 }
 
 // NewOutbox returns a closed outbox. It drops all messages until Open.
@@ -77,7 +79,7 @@ func (o *Outbox) reset() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.open, o.helloPending, o.next, o.reports, o.outputBytes, o.delayed = false, false, &api.FromWorker{}, nil, 0, false
-	o.checkpoints = nil
+	o.checkpoints, o.pieces = nil, nil
 	o.delays = 0
 	select {
 	case <-o.wake:
@@ -208,6 +210,19 @@ func (o *Outbox) Checkpoint(q *api.CheckpointRequest) {
 	}
 }
 
+// Answer adds an encoded wave.Answer. A large one takes many messages, and everything else can pass between them.
+func (o *Outbox) Answer(encoded []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.open {
+		return
+	}
+	for data, rest := range wave.Pieces(encoded) {
+		o.pieces = append(o.pieces, &api.WavePiece{Data: data, Rest: rest})
+	}
+	o.signal()
+}
+
 // Withdraw removes a request that was not sent yet.
 func (o *Outbox) Withdraw(q *api.CheckpointRequest) {
 	o.mu.Lock()
@@ -267,7 +282,12 @@ func (o *Outbox) take() (m *api.FromWorker, more bool) {
 		m.Checkpoints = append(m.Checkpoints, o.checkpoints[n])
 	}
 	o.checkpoints = slices.Delete(o.checkpoints, 0, n)
-	if len(o.reports)+len(o.checkpoints) == 0 {
+	for n = 0; n < len(o.pieces) && size < batchBytes; n++ {
+		size += elementBytes + len(o.pieces[n].Data)
+		m.Pieces = append(m.Pieces, o.pieces[n])
+	}
+	o.pieces = slices.Delete(o.pieces, 0, n)
+	if len(o.reports)+len(o.checkpoints)+len(o.pieces) == 0 {
 		return m, false
 	}
 	o.signal()
@@ -302,6 +322,9 @@ func reportSize(c *api.Complete) int {
 	}
 	if len(c.Timers)+len(c.Replies)+len(c.Misfits) > 0 {
 		n += proto.Size(&api.Complete{Timers: c.Timers, Replies: c.Replies, Misfits: c.Misfits})
+	}
+	for _, note := range c.Notes {
+		n += len(note) + 4
 	}
 	for _, s := range c.Submits {
 		n += proto.Size(s) + 4

@@ -69,6 +69,7 @@ type Agent struct {
 	executors    map[kinds.Name]Executor
 	services     []Service
 	interrupters []Interrupter
+	attach       attempts.AttachFunc
 	outbox       *leaderstream.Outbox
 	loops        sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
@@ -113,6 +114,7 @@ func New(cfg Config) *Agent {
 	for lane := range g.uploadSignals {
 		g.uploadSignals[lane] = make(chan struct{}, 1)
 	}
+	g.attach = refuseToAttach
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
 	g.bookings = newBookings(cfg.Offers, cfg.Slots)
 	g.tracker.Limits = cfg.Drafts
@@ -135,6 +137,9 @@ func (g *Agent) Add(e Executor) {
 	}
 	if i, ok := e.(Interrupter); ok {
 		g.interrupters = append(g.interrupters, i)
+	}
+	if a, ok := e.(Attacher); ok {
+		g.attach = a.Attach
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Executor runs the attempts of one kind of work. It can also implement Service and Interrupter.
+// Executor runs the attempts of one kind of work. It can also implement Service, Interrupter and Attacher.
 type Executor interface {
 	// Kind returns the kind of its attempts.
 	Kind() kinds.Name

@@ -44,6 +44,10 @@ func (g *Agent) startAttempts() {
 		if a == nil {
 			break
 		}
+		if a.ReportsSprint() {
+			g.reportSprint(a)
+			continue
+		}
 		switch e := g.executorFor(a); {
 		case e == nil:
 		case slices.Contains(unready, e.Kind()):

@@ -277,7 +277,11 @@ func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
 
 // sealMethod is Seal for a method that has succeeded. It adds the changes and the large messages.
 func (x *execution) sealMethod(c *api.Complete) attempts.Report {
-	arguments, f := x.cfg.Namespaces.AttachArguments(x.attempt.Assign, c.Submits)
+	var arguments []chunk.Chunk
+	var f *outcome.Failure
+	if !x.attempt.InSprint {
+		arguments, f = x.cfg.Namespaces.AttachArguments(x.attempt.Assign, c.Submits)
+	}
 	if f != nil {
 		return x.attempt.Seal(x.attempt.NewReport(), f)
 	}

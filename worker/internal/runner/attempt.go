@@ -85,7 +85,9 @@ func (r *Attempt) SendProgress(body []byte) error {
 	if err := in.Done(); err != nil {
 		return err
 	}
-	r.base.Agent.Progress(progress)
+	if !r.InSprint { // otherwise the leader does not know the attempt
+		r.base.Agent.Progress(progress)
+	}
 	return nil
 }
 

@@ -59,6 +59,7 @@ type Attempt struct {
 	// last letter that it has begun. The timeout and all limits count for each letter.
 	Further      []wave.Letter
 	FurtherBegun int
+	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
 
 	execution    Execution // nil before the start
 	pool         *Pool     // nil before the start, and unless it is Pooled
@@ -72,6 +73,9 @@ type Attempt struct {
 	uploadQueued bool       // the chunks are being uploaded, or wait for it
 	stopped      bool       // the leader has asked to stop it
 	saves        bool       // it has sent a checkpoint
+	standsIn     bool       // it waits, but counts as started because calls of its sprint run
+
+	saved *api.CheckpointRequest // the last checkpoint of a call in a sprint
 
 	readOf *readCopy // nil unless it is a read
 	abandonment

@@ -24,6 +24,9 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	case a.State != Running:
 		answer(attemptOver())
 		return c
+	case a.InSprint:
+		answer(a.keepCheckpoint(input, data, files))
+		return c
 	case len(data) == 0 && !a.Assign.HasCheckpoint && !a.saves:
 		answer(&api.CheckpointReply{})
 		return c
@@ -38,6 +41,18 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	t.calls = append(t.calls, c)
 	t.out.Checkpoint(c.Request)
 	return c
+}
+
+// keepCheckpoint is AskCheckpoint for a call of a sprint. No later attempt continues a call, so its checkpoint
+// need not leave the worker.
+func (a *Attempt) keepCheckpoint(input uint32, data []byte, files *api.Manifest) *api.CheckpointReply {
+	switch {
+	case len(data) > 0:
+		a.saved = &api.CheckpointRequest{Input: input, Data: data, Files: files}
+	case a.saved != nil && a.saved.Input == input:
+		return &api.CheckpointReply{Data: a.saved.Data, Files: a.saved.Files}
+	}
+	return &api.CheckpointReply{}
 }
 
 // NoCheckpoints is the message for an attempt that the farm has assigned below the level of checkpoints.

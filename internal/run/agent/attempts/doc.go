@@ -30,6 +30,12 @@
 // store. It leaves the memory as a whole, so no process can take the next copy for the one it knows.
 // Drafts never expire (draftidle.go), and have their own limits of memory (draftmemory.go).
 //
+// # Sprints
+//
+// In a sprint, the rounds of a stretch run without tasks. The tracker creates an attempt for each member and
+// wave, passes their messages on, and answers the leader once for each wave (sprint.go). An executor runs
+// these attempts like any others in a stretch, see [Attempt.InSprint].
+//
 // # Reads
 //
 // A read is an attempt without a task. It must see nothing uncommitted, so it runs on a separate

@@ -50,13 +50,15 @@ func (r DraftRef) IsDropped() bool { return r.draft != nil && r.draft.lost != ""
 type stretchPlace struct {
 	stretch, draft uint64
 	stores         bool
+	opens, reports uint64 // numbers of sprints
 }
 
 func stretchPlaceOf(in *api.Assign) stretchPlace {
 	if in.Step.GetStretch() == 0 || in.Namespace == "" {
 		return stretchPlace{}
 	}
-	return stretchPlace{stretch: in.Step.Stretch, draft: in.Step.Draft, stores: in.Step.Stores}
+	p := in.Step
+	return stretchPlace{stretch: p.Stretch, draft: p.Draft, stores: p.Stores, opens: p.OpensSprint, reports: p.ReportsSprint}
 }
 
 // InStretch reports whether the changes of the attempt go into a draft.
@@ -92,6 +94,9 @@ func (ns *CachedNamespace) hasOpenDraft() bool {
 	d := ns.draft
 	return d != nil && !d.stored && d.lost == ""
 }
+
+// hasUnreportedRounds is like hasOpenDraft, and includes a failure in a sprint that no task has reported yet.
+func (ns *CachedNamespace) hasUnreportedRounds() bool { return ns.hasOpenDraft() || ns.sprinter != nil }
 
 // loseDraft records why the draft of a namespace cannot continue, if there is a draft.
 func (ns *CachedNamespace) loseDraft(cause string) {
@@ -137,19 +142,24 @@ func (t *Tracker) admit(a *Attempt) bool {
 		return true
 	}
 	t.refuseIfFull(a)
-	c := &api.Complete{Ending: api.Ending_DRAFT_LOST, Cause: t.whyLost(a)}
-	if c.Cause == "" {
-		if !a.stores {
-			return true
-		}
-		if a.Keeper() != nil {
-			return t.mayEncode(a)
-		}
-		c.Ending, c.Outcome = api.Ending_SUCCESS, &api.Outcome{}
+	if a.reports != 0 {
+		return t.admitReport(a)
 	}
-	c.Task, c.Attempt, c.Epoch, c.Base = a.Task, a.Number, a.Assign.Epoch, ns.Version
-	t.Start(a, nil, t.now) // it ends before anything can stop it
-	t.Finish(a, Report{Complete: c}, t.now)
+	if ns.sprinter != nil && !a.InSprint {
+		t.meetSprint(ns.sprinter)
+	}
+	switch cause := t.whyLost(a); {
+	case cause != "":
+		t.endUnrun(a, lostReport(cause))
+	case a.opens != 0 && a.Work != nil:
+		t.openSprint(a)
+	case !a.stores:
+		return true
+	case a.Keeper() != nil:
+		return t.mayEncode(a)
+	default:
+		t.endUnrun(a, a.reportWithoutCode())
+	}
 	return false
 }
 
@@ -200,7 +210,9 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	}
 	d := ns.draft
 	r.Stretch, r.Draft = d.stretch, d.tasks
-	d.tasks++
+	if !a.InSprint {
+		d.tasks++
+	}
 	d.keeper, d.used = nil, t.now
 	if r.Kept {
 		d.keeper, ns.held = r.Process, r.Held

@@ -57,6 +57,7 @@ func (m *draftModel) ReportSoon(c *api.Complete)      { m.Report(c) }
 func (m *draftModel) Report(c *api.Complete) {
 	m.toLeader = append(m.toLeader, func() { m.complete(c) })
 }
+func (m *draftModel) Answer([]byte) {}
 func (m *draftModel) Forgot(string) { m.toLeader = append(m.toLeader, func() { m.known = 0 }) }
 func (m *draftModel) Return(r *api.AttemptRef) {
 	m.toLeader = append(m.toLeader, func() {

@@ -54,7 +54,7 @@ func (t *Tracker) releaseIdleMembers(now time.Time) {
 	isOpen := map[uint64]bool{}
 	for e := t.drafts.members.Front(); e != nil; e = e.Next() {
 		switch ns := e.Value.(*CachedNamespace); {
-		case ns.hasOpenDraft():
+		case ns.hasUnreportedRounds():
 			isOpen[ns.draft.stretch] = true
 		case ns.inUse():
 		case ns.draft == nil || now.Sub(ns.draft.used) >= idleDraftTime:
@@ -69,7 +69,7 @@ func (t *Tracker) releaseIdleMembers(now time.Time) {
 	}
 }
 
-func (ns *CachedNamespace) hasIdleDraft() bool { return ns.hasOpenDraft() && !ns.inUse() }
+func (ns *CachedNamespace) hasIdleDraft() bool { return ns.hasUnreportedRounds() && !ns.inUse() }
 
 // dropDraft follows the leader's answer. The stretch may have been stored since the question.
 func (t *Tracker) dropDraft(name *api.DraftName) {

@@ -18,7 +18,7 @@ func (t *Tracker) HasDrafts() bool {
 	for e := t.drafts.members.Front(); e != nil; e = e.Next() { // each tick asks, and the cache can be large
 		ns := e.Value.(*CachedNamespace)
 		awaitsAnswer := ns.draft != nil && ns.draft.stored && len(ns.unsettled) > 0
-		if ns.hasOpenDraft() || awaitsAnswer {
+		if ns.hasUnreportedRounds() || awaitsAnswer {
 			return true
 		}
 	}

@@ -37,7 +37,8 @@ type CachedNamespace struct {
 	fetching     bool
 	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	recent       *list.Element
-	draft        *draft // nil unless a stretch has changed the namespace, see draft.go
+	draft        *draft  // nil unless a stretch has changed the namespace, see draft.go
+	sprinter     *member // nil unless the draft is in a sprint, see sprint.go
 
 	// See draftmemory.go.
 	member       *list.Element // in draftMemory.members, or nil
@@ -301,6 +302,9 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
+	if ns.sprinter != nil {
+		t.loseMember(ns.sprinter, "namespace "+ns.Name+" has left the worker")
+	}
 	delete(t.namespaces, ns.Name)
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
@@ -379,7 +383,7 @@ func (t *Tracker) MakeRoom(cacheBytes int64) {
 }
 
 func (t *Tracker) evictIfUnused(ns *CachedNamespace) {
-	if !ns.inUse() && !ns.hasOpenDraft() {
+	if !ns.inUse() && !ns.hasUnreportedRounds() {
 		t.removeNamespace(ns)
 		t.out.Forgot(ns.Name)
 	}

@@ -113,12 +113,16 @@ func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 		ns.running = a
 		a.Base = ns.Version
 	}
+	if m := callerOf(a); m != nil {
+		t.showCall(m)
+		return
+	}
 	t.out.Started(a.Ref())
 }
 
 // Unstart lets an attempt wait again, because its execution did not begin.
 func (t *Tracker) Unstart(a *Attempt, now time.Time) {
-	a.State = Waiting
+	a.State, a.FurtherBegun = Waiting, 0
 	a.leaveSlot()
 	if ns := a.Namespace; ns != nil {
 		ns.running = nil
@@ -126,6 +130,7 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 		ns.queuedAt = now
 	}
 	t.Requeue(a)
+	t.followCancellation(callerOf(a))
 }
 
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The

@@ -19,6 +19,10 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	if a.InStretch() {
 		t.finishInDraft(a, &r)
 	}
+	if a.InSprint && a.State == Running {
+		t.finishCall(a, r)
+		return
+	}
 	ns, wanted, place := a.Namespace, a.State == Running, a.Assign.GetStep()
 	if !wanted || ns == nil && !r.hasUpload() {
 		r.release()
@@ -50,6 +54,18 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 			t.passOn(a)
 		}
 	}
+}
+
+// endUnrun reports an attempt in a namespace whose turn it is, and that needs no executor.
+func (t *Tracker) endUnrun(a *Attempt, r Report) {
+	t.Start(a, nil, t.now) // it ends before anything can stop it
+	a.sign(&r)
+	t.Finish(a, r, t.now)
+}
+
+// sign puts the name of an attempt in a namespace on a report.
+func (a *Attempt) sign(r *Report) {
+	r.Task, r.Attempt, r.Epoch, r.Base = a.Task, a.Number, a.Assign.Epoch, a.Namespace.Version
 }
 
 // applyReport applies the effects of a report on its namespace.

@@ -12,7 +12,7 @@ func (t *Tracker) Decline(a *Attempt) {
 // ReturnUnfinished returns the attempts whose reports still wait for an upload. It also discards and returns
 // the running attempts for which endsAtOnce is true.
 func (t *Tracker) ReturnUnfinished(endsAtOnce func(*Attempt) bool) {
-	for _, a := range t.Attempts() {
+	for _, a := range t.attemptsAndCalls() {
 		if a.State == Reported && !a.sent || a.State == Running && endsAtOnce(a) {
 			t.void(a) // with the later attempts of its namespace, which the leader revokes
 			t.Return(a)

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/wire/bulk"
+	"farm/internal/work/wave"
 )
 
 // MaxNameBytes is the greatest size of the names of all attempts, in bytes. The first
@@ -24,6 +25,7 @@ type Outbox interface {
 	Return(*api.AttemptRef)
 	Forgot(namespace string)
 	Checkpoint(*api.CheckpointRequest)
+	Answer(encoded []byte) // a wave.Answer
 }
 
 // Tracker records the attempts of a worker. Create it with New.
@@ -56,6 +58,7 @@ type Tracker struct {
 	calls       []*CheckpointCall // in the order of their numbers
 	lastCall    uint64            // number of the newest one
 	reads       reads
+	sprints     sprints
 
 	drafts  draftMemory
 	rounds  map[string]*roundSize // of loops with stretches, by their first namespaces
@@ -66,16 +69,20 @@ type Tracker struct {
 
 // New returns a tracker for a worker with the given number of slots.
 func New(out Outbox, slots int) *Tracker {
-	return &Tracker{out: out, slots: slots, attempts: map[Key]*Attempt{}, namespaces: map[string]*CachedNamespace{}}
+	t := &Tracker{out: out, slots: slots, attempts: map[Key]*Attempt{}, namespaces: map[string]*CachedNamespace{}}
+	t.sprints.byNumber = map[uint64]*sprint{}
+	return t
 }
 
 // ---- a new stream ----
 
 // FillHello adds the attempts to the first message of a stream.
 func (t *Tracker) FillHello(h *api.Hello) {
+	t.sprints.stream++
+	t.sprints.pieces = wave.Joiner{}
 	for _, a := range t.Attempts() {
 		h.Holds = append(h.Holds, a.Ref())
-		if a.State != Waiting {
+		if a.State != Waiting || a.standsIn {
 			h.Began = append(h.Began, a.Ref())
 		}
 	}
@@ -88,11 +95,11 @@ func (t *Tracker) Resume() {
 		a.sent = false
 	}
 	for _, a := range list {
-		switch a.State {
-		case Running:
-			t.out.Started(a.Ref())
-		case Reported:
+		switch {
+		case a.State == Reported:
 			t.sendReport(a)
+		case a.State == Running, a.standsIn:
+			t.out.Started(a.Ref())
 		}
 	}
 	for _, c := range t.calls {
@@ -100,14 +107,28 @@ func (t *Tracker) Resume() {
 	}
 }
 
-// Attempts returns all attempts. Reported ones are in the order of their reports.
+// Attempts returns all attempts that the leader knows. Reported ones are in the order of their reports.
 func (t *Tracker) Attempts() []*Attempt {
-	return slices.SortedFunc(maps.Values(t.attempts), func(a, b *Attempt) int { return cmp.Compare(a.position, b.position) })
+	return slices.SortedFunc(maps.Values(t.attempts), comparePositions)
 }
 
-// Count returns the number of attempts in a state.
+// attemptsAndCalls is like Attempts, and includes the calls of sprints.
+func (t *Tracker) attemptsAndCalls() []*Attempt {
+	list := slices.AppendSeq(slices.Collect(maps.Values(t.attempts)), t.sprints.all())
+	slices.SortFunc(list, comparePositions)
+	return list
+}
+
+func comparePositions(a, b *Attempt) int { return cmp.Compare(a.position, b.position) }
+
+// Count returns the number of attempts in a state, including the calls of sprints.
 func (t *Tracker) Count(s Phase) (n int) {
 	for _, a := range t.attempts {
+		if a.State == s {
+			n++
+		}
+	}
+	for a := range t.sprints.all() {
 		if a.State == s {
 			n++
 		}
@@ -115,13 +136,13 @@ func (t *Tracker) Count(s Phase) (n int) {
 	return n
 }
 
-// Len returns the number of attempts in all phases.
-func (t *Tracker) Len() int { return len(t.attempts) }
+// Len returns the number of attempts in all phases, including the calls of sprints.
+func (t *Tracker) Len() int { return len(t.attempts) + t.sprints.calls }
 
 // ---- instructions of the leader ----
 
-// Handle carries out an instruction. It returns false if the program of a job is missing.
-// Then the worker needs a new stream, on which the leader sends the program again.
+// Handle carries out an instruction. It returns false if the program of a job is missing, or if a batch
+// is invalid. Then the worker needs a new stream, on which the leader sends the program again.
 func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	t.now = now
 	switch do := i.Do.(type) {
@@ -130,6 +151,8 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 			return t.assign(do.Assign)
 		}
 		t.assignRead(do.Assign)
+	case *api.Instruction_Piece:
+		return t.receivePiece(do.Piece)
 	case *api.Instruction_EndRead:
 		t.endRead(t.reads.byNumber[do.EndRead])
 	case *api.Instruction_Settled:
@@ -195,6 +218,9 @@ func (t *Tracker) assign(in *api.Assign) bool {
 		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
 	case a.Namespace == nil:
 		t.queue.push(candidate{attempt: a}, false)
+	case a.reports != 0:
+		t.awaitCalls(a)
+		t.enqueue(a.Namespace)
 	default:
 		t.enqueue(a.Namespace)
 	}
@@ -276,7 +302,7 @@ func (t *Tracker) discard(a *Attempt) {
 
 // DiscardRunning stops all running attempts. The worker will not report them.
 func (t *Tracker) DiscardRunning() {
-	for _, a := range t.attempts {
+	for _, a := range t.attemptsAndCalls() {
 		t.discard(a)
 	}
 }
@@ -289,16 +315,21 @@ func (t *Tracker) stop(a *Attempt) {
 	a.stopped = true
 	switch a.State {
 	case Waiting:
-		t.Return(a)
+		if !t.stopCalls(a) {
+			t.Return(a)
+		}
 	case Running:
 		a.execution.Cancel()
 	default:
 	}
 }
 
-// Return gives an attempt back to the leader.
+// Return gives an attempt back to the leader. The return of a call loses its sprint.
 func (t *Tracker) Return(a *Attempt) {
 	t.remove(a)
+	if a.InSprint {
+		return
+	}
 	t.Returned++
 	t.out.Return(a.Ref())
 }
@@ -316,6 +347,7 @@ func (t *Tracker) remove(a *Attempt) {
 		t.Return(next)
 	}
 	a.State = Removed
+	t.removeCall(a)
 	if a.storeBytes > 0 {
 		t.endStore(a)
 	}
