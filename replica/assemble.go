@@ -66,6 +66,9 @@ func (n *Node) openData() (err error) {
 func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe, Memory: n.memoryShare()}
+	settings.BeforeHandOver = func(ctx context.Context, handOver func(context.Context) error) error {
+		return n.dispatch.WithoutSprints(ctx, handOver)
+	}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.copies, n.life, n.log)
 	st := &n.store.Store
 	vals := values.New(n.life.Ctx, st, n.copies)

@@ -113,7 +113,8 @@ const (
 	cmdEndPause         = 210
 	cmdReceiveFiles     = 220
 	cmdFreeFiles        = 221
-	cmdNewest           = cmdFreeFiles
+	cmdAdvanceSprint    = 230
+	cmdNewest           = cmdAdvanceSprint
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -245,6 +246,9 @@ type Complete struct {
 	// Shortage says why the drafts of the task's loop do not fit into the worker. It needs feature level 11,
 	// unless it is empty.
 	Shortage string
+	// Notes has the outcomes of a member's calls in the last wave of a sprint, see SprintEnd.Unheard. It needs
+	// feature level 11, unless it is empty.
+	Notes [][]byte
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -739,6 +743,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ReceiveFiles{Loop: r.String(), Journal: r.String(), NextBundle: r.Uint()}
 	case cmdFreeFiles:
 		return &FreeFiles{Bytes: r.Uint()}
+	case cmdAdvanceSprint:
+		return readAdvanceSprint(r)
 	case cmdChangeStep:
 		return &ChangeStep{ID: r.String(), Change: StepChange(r.Byte())}
 	case cmdCancel:

@@ -20,7 +20,8 @@ const (
 	extDraft      = 12 // Complete.Stretch and Complete.Draft
 	extStoreEvery = 13 // OpenStep.StoreEvery
 	extShortage   = 16 // Complete.Shortage
-	extNewest     = extShortage
+	extNotes      = 20 // Complete.Notes
+	extNewest     = extNotes
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -143,6 +144,13 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.Shortage != "" {
 		w.put(extShortage, wire.AppendString(nil, c.Shortage))
 	}
+	if len(c.Notes) > 0 {
+		value := wire.AppendUint(nil, uint64(len(c.Notes)))
+		for _, note := range c.Notes {
+			value = wire.AppendBytes(value, note)
+		}
+		w.put(extNotes, value)
+	}
 	return w.out
 }
 
@@ -158,6 +166,11 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 	case extShortage:
 		c.Shortage = value.String()
 		return c.Shortage != ""
+	case extNotes:
+		for range value.Count() {
+			c.Notes = append(c.Notes, value.Bytes())
+		}
+		return len(c.Notes) > 0
 	default:
 		return false
 	}

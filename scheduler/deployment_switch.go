@@ -72,7 +72,7 @@ func (s *State) deploy(c *Deploy) Result {
 		s.switchPattern(p)
 	}
 	s.dropAverages()
-	s.loseDeployedStretches()
+	s.steps.loseDeployedStretches(s.DeploymentOf, s.Clock)
 	return Result{Code: OK}
 }
 

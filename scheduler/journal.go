@@ -174,6 +174,10 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, at moment) {
 		return
 	}
 	o := readOutcome(c.Outcome)
+	if x.reportsSprint(t) { // the texts of the round come in notes
+		l.journalNotes(x, x.unheardNotes(t, c), at.level)
+		o = outcomeParts{value: o.value, fileNames: o.fileNames}
+	}
 	isSuccessfulCell := c.Status == Success && t.isCell()
 	hasValue := isSuccessfulCell && len(o.value) > 0 && t.Namespace == x.group[0]
 	hasFiles := isSuccessfulCell && c.Files != nil

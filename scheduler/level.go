@@ -429,6 +429,8 @@ const (
 	spreadStretches = 11
 	// awaitedStretches is the level from which the farm waits for the drafts of a silent worker. See steps_stretch_patience.go.
 	awaitedStretches = 11
+	// sprintedRounds is the level from which the rounds of a stretch can run outside the log. See steps_sprint.go.
+	sprintedRounds = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -94,7 +94,7 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 		return Result{Code: OK}
 	}
 	running := s.runningWhere(func(t *TaskRecord) bool { return s.steps.of(t) == x })
-	if len(running) > 0 || x.stretch.phase == committing {
+	if len(running) > 0 || x.stretch.phase == committing || x.stretch.isIn(sprinting) {
 		if x.isLoop() {
 			return refuse(Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.id)
 		}

@@ -54,6 +54,7 @@ func (s *State) advanceLoop(x *stepRecord) {
 		}
 		s.beginStretch(x)
 		x.beginRound(s.moment())
+		s.considerSprint(x)
 	}
 	s.createCells(x)
 	if x.lacksCells() || x.needsRepair() {
@@ -116,6 +117,11 @@ func (x *stepRecord) nextWave(level uint64) uint64 {
 func (x *stepRecord) beginRound(at moment) {
 	x.stretch.startClock(at)
 	x.round++
+	x.resetRound()
+}
+
+// resetRound lets the present round begin with the creation of its cells.
+func (x *stepRecord) resetRound() {
 	x.created, x.wave, x.resumed = 0, 0, 0
 	x.stretch.failedRound = 0
 	for i := range x.parts {
@@ -130,7 +136,7 @@ func (s *State) createCells(x *stepRecord) {
 		cell, r := s.cellOf(x, position)
 		// Full memory holds up only the first cell of a round. A round that has begun must end,
 		// because only its end frees the memory of its messages.
-		beginsRound := r.Code == OK && position == 0
+		beginsRound := r.Code == OK && position == 0 && !x.stretch.isIn(reportingSprint)
 		if beginsRound && s.memoryIsFull() && s.addsToBacklog(cell) {
 			r = s.lackOfMemory(x.by)
 		}
@@ -186,7 +192,7 @@ func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
 	r := s.deployments.ownCodeAllowed(c)
 	c = s.withProgram(c, nil)
 	r = firstRefusal(r, s.submitAllowed(c, nil, nil))
-	c.ID = x.cellID(x.round, position)
+	c.ID = x.newCellID(position)
 	r = firstRefusal(s.permitsWork(x.by, c), r)
 	c.Step = x.id
 	c.Options.Keep = cmp.Or(c.Options.Keep, Retention) // on that shelf it displaces no other task

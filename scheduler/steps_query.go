@@ -57,7 +57,7 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
 		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
-		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.describeWaveBlock(x), s.describeStandstill(x)),
+		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.steps.describeWaveBlock(x, s.blocked.byNamespace), s.describeStandstill(x)),
 		StretchInfo: x.describeStretches()}
 }
 

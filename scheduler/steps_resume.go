@@ -41,7 +41,7 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	switch {
 	case t.isCell() && !x.isLoop(): // the client replaces it
 	case s.steps.isSpoilt(t):
-		s.repairSpoilt(t)
+		s.steps.repairSpoilt(t, &s.retention, s.moment())
 	case t.isCell() && !x.continuesCheckpoint(t, &s.checkpoints, s.Level):
 		cell, r := s.cellOf(x, int(t.link().sender))
 		if r.Code != OK {

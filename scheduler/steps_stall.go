@@ -10,14 +10,14 @@ import (
 
 // describeWaveBlock returns a text if all tasks of a wave are in farm.Wait while the loop withholds
 // messages, and otherwise "". Only a task outside the loop could end that wait.
-func (s *State) describeWaveBlock(x *stepRecord) string {
+func (l *stepStore) describeWaveBlock(x *stepRecord, blockedIn map[string][]*TaskRecord) string {
 	if !x.isLoop() || len(x.held) == 0 {
 		return ""
 	}
 	var blocked []*TaskRecord
 	for _, name := range x.group {
-		for _, t := range s.blocked.byNamespace[name] {
-			if s.steps.of(t) == x && t.Namespace == name && !t.isDelayed() {
+		for _, t := range blockedIn[name] {
+			if l.of(t) == x && t.Namespace == name && !t.isDelayed() {
 				blocked = append(blocked, t)
 			}
 		}
@@ -36,7 +36,7 @@ func (s *State) describeStandstill(x *stepRecord) string {
 	isGivenUp := x.ending || x.undone
 	isInRound := x.isLoop() && x.round > x.done && !isGivenUp
 	hasOtherReason := x.needsRepair() || x.refusal != "" || s.pause.on
-	willAdvance := x.admitted > 0 || x.wake != 0 || x.pending
+	willAdvance := x.admitted > 0 || x.wake != 0 || x.pending || x.stretch.isIn(sprinting)
 	if !isInRound || hasOtherReason || willAdvance {
 		return ""
 	}

@@ -367,6 +367,8 @@ const (
 	tagShortage    = 16
 	tagRestart     = 20
 	tagHadInterval = 25
+	tagSprint      = 30
+	tagSprintRest  = 31
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -387,6 +389,12 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.hadInterval {
 		b = wire.AppendBytes(wire.AppendUint(b, tagHadInterval), nil)
 	}
+	if p := &x.stretch.sprint; p.phase != noSprint {
+		b = wire.AppendBytes(wire.AppendUint(b, tagSprint), p.append(nil))
+	}
+	if r := &x.stretch.rest; *r != (sprintRest{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagSprintRest), r.append(nil))
+	}
 	return b
 }
 
@@ -403,6 +411,10 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.continued, x.interrupted, x.repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadInterval:
 		x.hadInterval = true
+	case tagSprint:
+		x.stretch.sprint = readSprint(value)
+	case tagSprintRest:
+		x.stretch.rest = readSprintRest(value)
 	default:
 		return wire.ErrCorrupt
 	}

@@ -34,6 +34,7 @@ import (
 //	steps_stretch_check.go     what a loop with stretches cannot do
 //	steps_stretch_memory.go    drafts that do not fit into a worker
 //	steps_stretch_record.go    the record, and the queries
+//	steps_sprint.go            rounds that run outside the log
 
 // stretchPhase is a state in the figure above.
 type stretchPhase uint64
@@ -89,6 +90,9 @@ type stretches struct {
 
 	shortage shortage
 
+	sprint sprint
+	rest   sprintRest
+
 	pace loopPace
 	losses
 }
@@ -100,6 +104,9 @@ func (h *stretches) isOpen() bool { return h.phase != closed && h.phase != disca
 func (h *stretches) canBeLost() bool { return h.phase == drafting || h.phase == storing }
 
 func (h *stretches) enter(phase stretchPhase) { h.phase, h.cursor = phase, 0 }
+
+// dueAt returns the log time from which the open stretch begins no further round.
+func (h *stretches) dueAt() int64 { return h.began + h.every>>h.halvings }
 
 // setInterval follows a repeated command of the loop. With hasNewTask, the code may have changed.
 func (h *stretches) setInterval(every int64, hasNewTask bool) {
@@ -180,6 +187,13 @@ func (s *State) obstacleToStretch(x *stepRecord) storeCause {
 // endDraftedRound follows a complete round of a stretch with the next one, or with the store.
 func (s *State) endDraftedRound(x *stepRecord) {
 	h := &x.stretch
+	if h.isIn(openingSprint) {
+		if s.holders.beginSprint(x, &s.access.tokens, s.Clock) {
+			s.emit(Effect{Kind: SprintBegan})
+		}
+		return
+	}
+	h.sprint = sprint{}
 	h.pace.stopClock(s.Clock, &h.pace.round)
 	cause := h.wanted
 	if cause == noCause {
@@ -187,15 +201,16 @@ func (s *State) endDraftedRound(x *stepRecord) {
 	}
 	h.explain(cause)
 	isLast := x.stopping || x.round == x.rounds || x.allHaveVoted()
-	isDue := s.Clock >= h.began+h.every>>h.halvings
+	isDue := s.Clock >= h.dueAt()
 	if isLast || isDue || cause != noCause {
 		s.steps.beginStore(x, s.moment())
 		return
 	}
 	x.beginRound(s.moment())
+	s.considerSprint(x)
 }
 
-// advanceStretch continues a store. It reports whether the rounds of the loop can go on.
+// advanceStretch continues a store. It reports whether the rounds of the loop can go on in the log.
 func (s *State) advanceStretch(x *stepRecord) bool {
 	if x.stretch.phase == storing {
 		s.advanceStore(x)
@@ -203,7 +218,7 @@ func (s *State) advanceStretch(x *stepRecord) bool {
 	if x.stretch.phase == committing {
 		s.advanceCommit(x)
 	}
-	return x.stretch.phase == closed || x.stretch.phase == drafting
+	return x.stretch.phase == closed || (x.stretch.phase == drafting && !x.stretch.isIn(sprinting))
 }
 
 // applyToStretch deals with a report that is a loss, or a part of a store. checked is the result of its checks.
@@ -226,6 +241,7 @@ func (s *State) applyToStretch(t *TaskRecord, c *Complete, checked Result) (r Re
 
 // keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
 func (s *State) keepChanges(n *NamespaceRecord, t *TaskRecord, c *Complete) {
+	s.steps.judgeForSprint(t, c, s.Level)
 	x := s.steps.stretchOf(t)
 	if x == nil {
 		s.change(n, t, &c.Delta)
@@ -272,9 +288,13 @@ func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 		s.assignMore(n)
 		return true
 	}
-	s.steps.loseStretch(s.steps.stretchOf(t), "the worker that had namespace "+n.Name+" was lost or takes no more tasks", s.Clock)
+	s.steps.loseStretch(s.steps.stretchOf(t), describeLostHolder(n.Name), s.Clock)
 	s.skip(t)
 	return false
+}
+
+func describeLostHolder(member string) string {
+	return "the worker that had namespace " + member + " was lost or takes no more tasks"
 }
 
 // hasDraft reports whether a task must continue a draft. The first task of a stretch can run anywhere.

@@ -86,11 +86,11 @@ func (s *State) conflict(t *TaskRecord, a *Access) string {
 }
 
 // loseDeployedStretches gives up the stretches with a member that has just got a deployment.
-func (s *State) loseDeployedStretches() {
-	isDeployed := func(name string) bool { return s.DeploymentOf(name) != nil }
-	for _, x := range s.steps.loops {
+func (l *stepStore) loseDeployedStretches(deploymentOf func(string) *Deployment, now int64) {
+	isDeployed := func(name string) bool { return deploymentOf(name) != nil }
+	for _, x := range l.loops {
 		if x.stretch.canBeLost() && slices.ContainsFunc(x.group, isDeployed) {
-			s.steps.loseStretch(x, "a deployment has taken over one of its namespaces", s.Clock)
+			l.loseStretch(x, "a deployment has taken over one of its namespaces", now)
 		}
 	}
 }

@@ -76,6 +76,9 @@ func (l *stepStore) isDropped(t *TaskRecord) bool {
 func (x *stepRecord) lossInReport(t *TaskRecord, c *Complete, checked Result) string {
 	h := &x.stretch
 	continuesDraft := c.Stretch == h.number && c.Draft == h.drafts[x.positions[t.Namespace]]
+	if cause := x.lossAroundSprint(t, c, checked); cause != "" {
+		return cause
+	}
 	switch {
 	case c.Status == DraftLost, c.Status.faulted(), c.Status == Elsewhere:
 		return fmt.Sprintf("worker %s has lost the variables of namespace %s: %s", t.Worker, t.Namespace, c.Cause)
@@ -112,7 +115,7 @@ func (l *stepStore) leaveStretch(x *stepRecord, t *TaskRecord, now int64) {
 	case x.isStoreTask(t):
 		t.link().void = true
 		l.loseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", now)
-	case l.isDropped(t):
+	case l.isDropped(t), x.opensSprint(t) && t.State == Succeeded:
 		t.link().void = true
 	case t.State != Succeeded && h.canBeLost():
 		h.failedRound = x.round
@@ -126,15 +129,19 @@ func (l *stepStore) isSpoilt(t *TaskRecord) bool {
 }
 
 // repairSpoilt lets the loop of such a task repeat its rounds.
-func (s *State) repairSpoilt(t *TaskRecord) {
-	s.steps.uncountFailure(t, s.Clock)
-	s.retention.forgetFinished(t, s.moment())
+func (l *stepStore) repairSpoilt(t *TaskRecord, retention *retentionStore, at moment) {
+	l.uncountFailure(t, at.now)
+	retention.forgetFinished(t, at)
 }
 
 // revokeStretch takes the drafts of a lost stretch from their workers. Each member gets a new epoch
 // with its next task. A holder that has reported its draft has a version that will get other content.
 func (s *State) revokeStretch(x *stepRecord) {
 	x.stretch.enter(discarding)
+	if p := &x.stretch.sprint; p.phase != noSprint {
+		s.emit(Effect{Kind: SprintDropped, Version: p.number})
+		*p = sprint{}
+	}
 	for _, name := range x.group {
 		n := s.namespaces.get(name)
 		if n == nil {

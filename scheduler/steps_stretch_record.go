@@ -48,6 +48,11 @@ type Draft struct {
 	Stores  bool    // the task runs no code, and reports the changes of the whole stretch
 	Cell    *Submit // of the loop, if it has OpenStep.StoreEvery and the task runs in its group; do not change it
 	Lender  *Submit // that cell, if the task gets its arguments
+
+	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
+	OpensSprint, ReportsSprint uint64
+	LastWave                   uint64 // of the reported sprint
+	Unheard                    bool   // the task's worker is in SprintEnd.Unheard
 }
 
 // lendsArguments reports whether a loop has or has had OpenStep.StoreEvery. Its messages may then read
@@ -70,6 +75,13 @@ func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 		ahead := slices.Index(s.namespaces.getOrEmpty(t.Namespace).tasks, t) // these were assigned before it
 		d.Stretch, d.Stores = h.number, x.isStoreTask(t)
 		d.Count = h.drafts[x.positions[t.Namespace]] + uint64(max(ahead, 0))
+	}
+	if x.opensSprint(t) {
+		d.OpensSprint = h.sprint.number
+	}
+	if x.reportsSprint(t) {
+		d.ReportsSprint, d.LastWave = h.sprint.number, h.sprint.wave
+		d.Unheard = slices.Contains(h.sprint.unheard, t.Worker)
 	}
 	return d
 }

@@ -31,6 +31,7 @@ func (x *stepRecord) isStoreTask(t *TaskRecord) bool { return x.stretch.phase ==
 
 func (l *stepStore) beginStore(x *stepRecord, at moment) {
 	x.stretch.enter(storing)
+	x.stretch.sprint = sprint{}
 	x.stretch.startClock(at)
 	l.changed(x, at.now)
 }

@@ -140,6 +140,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		if x.isLoop() {
 			x.lendOptions(t, s.Level)
 			x.followMessage(t)
+			x.countSprintedWaves(t, parent)
 			s.latecomers.keepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:

@@ -95,6 +95,10 @@ func (s *State) assignCandidates() (barred bool) {
 			s.skip(t)
 		case s.steps.hasDraft(t):
 			barred = !s.placeOnDraft(n, t) || barred
+		case s.steps.misplacesOpening(t, w.Owner.(*Worker)):
+			s.steps.abandonStretch(s.steps.of(t), s.Clock)
+			s.skip(t)
+			barred = true
 		case s.putsOffAvoiding(t):
 			s.skip(t)
 			s.pending.avoids = true

@@ -83,11 +83,12 @@ func (s *State) SubtaskBase(t *TaskRecord) string {
 // submitsAllowed checks all submissions of a report. take contains those that create a task. It
 // leaves out submissions whose ID or unique key belongs to an existing task.
 func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit, r Result) {
-	switch {
-	case len(submits) == 0:
+	if len(submits) == 0 {
 		return nil, Result{Code: OK}
-	case len(submits) > submitLimit(s.Level):
-		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), submitLimit(s.Level))
+	}
+	maxCount, maxBytes := s.steps.submitLimits(t, s.Level)
+	if len(submits) > maxCount {
+		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), maxCount)
 	}
 	confined := s.access.confinementBelow(t, s.Level)
 	if r := firstRefusal(t.depthAllowed(submits, s.moment()), confined.allowed()); r.Code != OK {
@@ -97,8 +98,8 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 	size := 0
 	for i, c := range submits {
 		size += len(c.ID) + len(c.Namespace) + len(c.Job) + len(c.Body)
-		if size > MaxSubmitBytes {
-			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, MaxSubmitBytes)
+		if size > maxBytes {
+			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, maxBytes)
 		}
 		r := Result{Code: OK}
 		if t.Options.workKind().Name != kinds.Program { // a program brings its code without being asked

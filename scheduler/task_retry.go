@@ -74,7 +74,7 @@ func (s *State) retry(c *Retry) Result {
 		return r
 	}
 	if s.steps.isSpoilt(t) {
-		s.repairSpoilt(t)
+		s.steps.repairSpoilt(t, &s.retention, s.moment())
 		return Result{Code: OK, Order: t.Order}
 	}
 	s.retention.removeRetained(t)

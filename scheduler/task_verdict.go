@@ -23,7 +23,7 @@ func (v verdict) succeeds() bool { return v.report.Status == Success && !v.rerun
 
 // refusedVerdict returns the verdict by which an attempt fails for good, because a check has refused its report.
 func refusedVerdict(c *Complete, checked Result, cause string) verdict {
-	failure := &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
+	failure := &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration, Notes: c.Notes}
 	return verdict{checked: checked, report: failure, parts: c.Parts}
 }
 

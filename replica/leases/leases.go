@@ -73,6 +73,7 @@ type Roster struct {
 	patience    patience
 	pace        farmPace
 	speculation speculation
+	sprints     *sprintTable
 	early       earlyWorkers // nil before the first session of a leadership
 
 	times        Times
@@ -83,7 +84,10 @@ type Roster struct {
 }
 
 // New returns the Roster of a node that does not lead yet.
-func New(t Times) *Roster { return &Roster{times: t, sessions: map[string]*Session{}} }
+func New(t Times) *Roster {
+	sessions := map[string]*Session{}
+	return &Roster{times: t, sessions: sessions, sprints: newSprintTable(sessions, time.Time{})}
+}
 
 // WatchNodes sets a function that reports whether a node has not answered this one for
 // Times.Dead. The workers of such nodes are lost earlier. A busy worker whose node answers
@@ -114,12 +118,23 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 	r.leading, r.leadingSince, r.sessions = leads, now, map[string]*Session{}
 	r.patience, r.pace, r.speculation = patience{}, farmPace{}, speculation{}
 	r.early = nil
+	clear(r.sprints.byNumber) // the ended sessions can still bring answers
+	r.sprints = newSprintTable(r.sessions, now)
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
 func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
+	hasNewSprint := false
 	for i := range effects {
 		e := &effects[i]
+		if e.Kind == scheduler.SprintDropped {
+			r.sprints.drop(e.Version)
+			continue
+		}
+		if e.Kind == scheduler.SprintBegan {
+			hasNewSprint = true
+			continue
+		}
 		if e.Kind == scheduler.JobEnded { // a later job can have the same ID and another program
 			for _, x := range r.sessions {
 				delete(x.knownJobs, e.Job.ID)
@@ -158,6 +173,9 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 			x.link.End(errDismissed)
 			delete(r.sessions, e.Worker)
 		}
+	}
+	if hasNewSprint {
+		r.sprints.follow(s)
 	}
 }
 
@@ -251,11 +269,12 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
 		formerCopies: map[string]time.Time{}}
 	r.addEarly(s, w)
-	x.early = r.early
+	x.early, x.sprints = r.early, r.sprints
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
 	x.offer, x.host = newSessionOffer(w, h, now), h.Host
+	x.repeatBatches(now)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
 	return x, nil
@@ -312,7 +331,9 @@ type Session struct {
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
 
-	early earlyWorkers // shared with the Roster
+	early    earlyWorkers // shared with the Roster, like sprints
+	sprints  *sprintTable
+	arriving arrivingAnswer
 
 	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
 
@@ -328,7 +349,10 @@ func (x *Session) Worker() string { return x.worker }
 func (x *Session) HasHandlers() bool { return x.hasHandlers }
 
 // StreamBroke records that the stream has ended. The worker can connect again within Times.Grace.
-func (x *Session) StreamBroke(now time.Time) { x.brokenSince = now }
+func (x *Session) StreamBroke(now time.Time) {
+	x.brokenSince = now
+	x.sprints.release(&x.arriving.reserved)
+}
 
 // maxIsolation limits the worker's description of how it confines its child processes, in
 // bytes. Longer descriptions are ignored.
@@ -411,7 +435,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
-		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage}
+		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -454,7 +478,7 @@ func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 	o := &api.Outcome{Stdout: c.GetOutcome().GetStdout(), Stderr: c.GetOutcome().GetStderr(), StdoutCut: c.GetOutcome().GetStdoutCut(),
 		StderrCut: c.GetOutcome().GetStderrCut(), Error: &api.TaskError{Kind: kind, Message: why.Error()}}
 	return &api.Complete{Task: c.Task, Attempt: c.Attempt, Epoch: c.Epoch, Base: c.Base, Ending: api.Ending_PERMANENT, Cause: kind + ": " + why.Error(),
-		Outcome: o, Took: c.Took, Usage: c.Usage}
+		Outcome: o, Took: c.Took, Usage: c.Usage, Notes: c.Notes}
 }
 
 // RefuseReport tells the worker that its report belongs to a superseded attempt. A worker that was given up repeats the
@@ -557,6 +581,10 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Step = x.stepPlace(round, position, group)
 		d := s.DraftOf(t)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
+		a.Step.OpensSprint, a.Step.ReportsSprint = d.OpensSprint, d.ReportsSprint
+		if d.ReportsSprint != 0 {
+			x.tellEnd(d, round)
+		}
 		a.Step.MayRepeat = d.Cell != nil
 		a.Step.SurvivesDrain = d.Stretch != 0 && feature.PlannedEnds.In(s.Level)
 		a.Work = x.loopArgs.lend(d.Lender, a.Work)

@@ -108,6 +108,7 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []sche
 		v.recordTime()
 	}
 	v.speculate()
+	v.out = append(v.out, r.sprints.review(s, now, logTime)...)
 	maps.DeleteFunc(r.patience.workers, func(id incarnation, c *contact) bool {
 		w := s.Worker(id.worker)
 		needed := w != nil && w.Incarnation == id.number && (w.Silent() || r.sessionOf(w) == nil)
@@ -132,6 +133,8 @@ func (r *Roster) Reviewed(command scheduler.Command, err error) {
 		if x := r.sessions[c.Worker]; x != nil && x.reportedLost {
 			r.HandleOutcome(&c.WorkerLost, err)
 		}
+	case *scheduler.AdvanceSprint:
+		r.sprints.commandReviewed(c, err)
 	case *scheduler.WorkerOffers:
 		r.offerReviewed(c)
 	case *scheduler.WorkerHeard:

@@ -93,6 +93,7 @@ const (
 	ReceivedFiles    // the files of a loop that a client has received give way on low disks
 	DraftShortages   // a loop runs ordinary rounds while its drafts do not fit into a worker
 	PlannedEnds      // a loop stores its stretch before a worker leaves on purpose
+	Sprints          // the rounds of a stretch can run outside the log
 
 	count
 )
@@ -188,6 +189,7 @@ var table = [count]struct {
 	ReceivedFiles:    {level: 11},
 	DraftShortages:   {level: 11},
 	PlannedEnds:      {level: 11},
+	Sprints:          {level: 11},
 }
 
 // Level returns the first feature level that has the feature.

@@ -37,7 +37,8 @@ func (p Place) append(b []byte) []byte {
 	return wire.AppendUint(b, p.Wave)
 }
 
-func readPlace(r *wire.Reader) Place {
+// ReadPlace reads the place with which each batch and answer begins.
+func ReadPlace(r *wire.Reader) Place {
 	return Place{Sprint: r.Uint(), Round: r.Uint(), Wave: r.Uint()}
 }
 
@@ -83,7 +84,7 @@ func (b *Batch) Encode() []byte {
 // DecodeBatch is the opposite of Encode. The letters share the memory of the input.
 func DecodeBatch(p []byte) (*Batch, error) {
 	r := wire.NewReader(p)
-	b := &Batch{Place: readPlace(r), Order: Order(r.Byte()), Unheard: r.Bool()}
+	b := &Batch{Place: ReadPlace(r), Order: Order(r.Byte()), Unheard: r.Bool()}
 	b.Members = frame.ReadStrings(r)
 	b.Room = r.Uint()
 	b.Letters = ReadLetters(r)
@@ -159,7 +160,7 @@ func (a *Answer) Encode() []byte {
 // DecodeAnswer is the opposite of Encode. The notes and letters share the memory of the input.
 func DecodeAnswer(p []byte) (*Answer, error) {
 	r := wire.NewReader(p)
-	a := &Answer{Place: readPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
+	a := &Answer{Place: ReadPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
 	a.Delivered, a.Local, a.Votes = r.Uint(), r.Uint(), r.Uint()
 	notes := r.Count()
 	if notes > MaxLetters {

@@ -17,22 +17,19 @@ import (
 	"farm/scheduler"
 )
 
-// reviewWorkers proposes that workers are silent, lost or back. If a proposal fails, the next call
-// repeats it.
+// reviewWorkers proposes that workers are silent, lost or back, and the progress of sprints. If a proposal
+// fails, the next call repeats it.
 func (d *Dispatcher) reviewWorkers(c *leaseClock) {
-	for _, command := range d.checkLeases(c) {
+	commands := d.checkLeases(c)
+	for _, command := range commands {
 		switch c := command.(type) {
 		case *scheduler.WorkerLost:
 			d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
 		case *scheduler.WorkerSilent:
 			d.log.Info("waiting for a silent worker", "worker", c.Worker, "incarnation", c.Incarnation, "attempts", len(c.Awaited))
 		}
-		d.store.Propose(command, func(_ scheduler.Result, err error) {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.roster.Reviewed(command, err)
-		})
 	}
+	d.proposeForRoster(commands)
 }
 
 // reportHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel

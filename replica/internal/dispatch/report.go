@@ -44,6 +44,9 @@ func (x *session) fitToLevel(c *api.Complete) *api.Complete {
 	if c.Shortage != "" && !feature.DraftShortages.In(level) {
 		c.Shortage = ""
 	}
+	if !feature.Sprints.In(level) {
+		c.Notes = nil
+	}
 	c.Shortage = text.Clip(c.Shortage, maxShortage)
 	return c
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +18,6 @@ import (
 	"farm/internal/leaderstream"
 	"farm/internal/work/names"
 	"farm/replica/apiconv"
-	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/reads"
@@ -143,10 +141,10 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 	return nil
 }
 
-// session is the stream of one worker. The dispatcher's mu protects the embedded Session, and
-// outMu protects out.
+// session is the stream of one worker. The dispatcher's mu protects the embedded Session.
 type session struct {
 	*leases.Session
+	outbox
 	d      *Dispatcher
 	token  string // token of a worker that is no node, or empty
 	cancel context.CancelCauseFunc
@@ -155,18 +153,6 @@ type session struct {
 
 	lastWholeMessage time.Time   // when the newest message arrived; the dispatcher's mu protects it
 	handling         atomic.Bool // the leader handles a message, and reads no further one
-
-	outMu           sync.Mutex
-	out             []*api.Instruction
-	hasInstructions chan struct{} // holds a token when out has instructions
-}
-
-// Push implements leases.Link.
-func (x *session) Push(i *api.Instruction) {
-	x.outMu.Lock()
-	x.out = append(x.out, i)
-	x.outMu.Unlock()
-	background.Signal(x.hasInstructions)
 }
 
 // End implements leases.Link.
@@ -176,9 +162,13 @@ func (x *session) End(why error) { x.cancel(why) }
 func (x *session) handleMessage(m *api.FromWorker) error {
 	d := x.d
 	d.mu.Lock()
-	x.lastWholeMessage = time.Now()
-	x.RecordMessage(m, x.lastWholeMessage)
+	now := time.Now()
+	x.lastWholeMessage = now
+	x.RecordMessage(m, now)
 	d.mu.Unlock()
+	if err := x.receivePieces(m.Pieces, now); err != nil {
+		return err
+	}
 	m.Completes = d.Reads.TakeReports(x.reader, m.Completes)
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
@@ -228,7 +218,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		// end the stream, and the worker repeats its report on the next one.
 		err := x.sender.Propose(d.life.Ctx, cmd, done)
 		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
-			err = x.sender.Propose(d.life.Ctx, oversizedReport(c), done)
+			err = x.sender.Propose(d.life.Ctx, d.oversizedReport(c), done)
 		}
 		if err != nil {
 			return err
@@ -262,10 +252,17 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 }
 
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
-func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
+// The report of a sprint has the messages of many calls, so it only loses its stretch.
+func (d *Dispatcher) oversizedReport(c *scheduler.Complete) *scheduler.Complete {
+	status := scheduler.Permanent
+	d.store.FSM.View(func(s *scheduler.State) {
+		if s.IsLive(c.Task) && s.DraftOf(s.Task(c.Task)).ReportsSprint != 0 {
+			status = scheduler.DraftLost
+		}
+	})
 	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
 	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
+		Status: status, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the
@@ -309,7 +306,7 @@ func (d *Dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
 func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.CancelCauseFunc) (*session, error) {
 	x := &session{d: d, token: token, cancel: cancel, sender: d.store.NewSender(),
-		lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
+		lastWholeMessage: time.Now(), outbox: outbox{isFilled: make(chan struct{}, 1)}}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
 	d.store.FSM.View(func(s *scheduler.State) {
@@ -377,12 +374,9 @@ func (x *session) sendInstructions(ctx context.Context, g streams.Worker, receiv
 				return err
 			}
 			continue
-		case <-x.hasInstructions:
+		case <-x.isFilled:
 		}
-		x.outMu.Lock()
-		out := x.out
-		x.out = nil
-		x.outMu.Unlock()
+		out := x.take()
 		if every := newestBeat(out); echo && every > 0 {
 			beat.Reset(every)
 		}

@@ -70,6 +70,9 @@ type Config struct {
 	Stop     func(ctx context.Context, reason error) error // stops the node
 	Memory   func() uint64                                 // returns the bytes that the node can use, or 0
 	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts
+
+	// BeforeHandOver prepares the node's other parts, and then calls a function that ends its leadership.
+	BeforeHandOver func(ctx context.Context, handOver func(context.Context) error) error
 }
 
 // New returns the membership of a node. CheckOutdated works at once, and the other methods
@@ -279,7 +282,11 @@ func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 		if refusal != nil {
 			return nil
 		}
-		return n.store.Raft.Remove(ctx, q.Id)
+		remove := func(ctx context.Context) error { return n.store.Raft.Remove(ctx, q.Id) }
+		if q.Id == n.store.ID {
+			return n.cfg.BeforeHandOver(ctx, remove)
+		}
+		return remove(ctx)
 	})
 	switch {
 	case refusal != nil:
@@ -316,7 +323,7 @@ func (n *Members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.Jo
 	if !n.store.Leads() {
 		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
 	}
-	if err := n.store.Raft.Transfer(ctx); err != nil {
+	if err := n.cfg.BeforeHandOver(ctx, n.store.Raft.Transfer); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
 	return &api.JoinReply{Cluster: n.store.Cluster()}, nil

@@ -44,6 +44,15 @@ type QueueState struct {
 // IsPaused reports whether the queue lets no task start.
 func (q *Queue) IsPaused() bool { return q.settings.Paused }
 
+// Restricts reports whether a pause or a limit applies to the tasks with a key, which can be empty. A nil queue has none.
+func (q *Queue) Restricts(key string) bool {
+	if q == nil {
+		return false
+	}
+	limitsKey := key != "" && !q.settings.KeyLimits.none()
+	return q.settings.Paused || !q.settings.Limits.none() || limitsKey
+}
+
 // State describes the queue. Its time depends only on the keys of jobs that are at their limit, not on all keys.
 func (q *Queue) State() QueueState {
 	s := QueueState{QueueRecord: q.record(), Tasks: q.tasks, Running: q.limiter.running, Waiting: q.limiter.waiting, Deferred: q.deferred, Limited: q.keyHeld, Keys: len(q.keys)}

@@ -1,0 +1,106 @@
+package dispatch
+
+import (
+	"slices"
+	"sync"
+
+	"farm/api"
+	"farm/internal/work/wave"
+	"farm/replica/internal/background"
+)
+
+// outbox is the queue of a worker's stream. The batch of a sprint can have many megabytes, so it travels in pieces, and
+// the instructions for other work pass it. But nothing passes the end of a sprint, because the tasks behind
+// that end depend on it.
+type outbox struct {
+	isFilled chan struct{} // holds a token while take has instructions
+
+	mu     sync.Mutex
+	quick  []*api.Instruction
+	slow   []slowItem
+	fences int // items in slow that nothing may pass
+
+	pieces []*api.Instruction // the rest of the batch that has left slow; only take uses it
+}
+
+// slowItem is a batch, or an instruction that waits behind one.
+type slowItem struct {
+	batch       *wave.Batch
+	instruction *api.Instruction
+}
+
+func (i slowItem) isFence() bool {
+	return i.batch == nil || i.batch.Order == wave.End || i.batch.Order == wave.Abandon
+}
+
+// Push implements leases.Link.
+func (o *outbox) Push(i *api.Instruction) {
+	o.mu.Lock()
+	if o.fences == 0 {
+		o.quick = append(o.quick, i)
+	} else {
+		o.addSlow(slowItem{instruction: i})
+	}
+	o.mu.Unlock()
+	background.Signal(o.isFilled)
+}
+
+// PushBatch lets the goroutine of the stream encode a batch, outside all locks.
+func (o *outbox) PushBatch(b *wave.Batch) {
+	o.mu.Lock()
+	if b.Order == wave.Abandon { // the leader no longer counts the memory of that sprint
+		o.slow = slices.DeleteFunc(o.slow, func(i slowItem) bool { return !i.isFence() && i.batch.Sprint == b.Sprint })
+	}
+	o.addSlow(slowItem{batch: b})
+	o.mu.Unlock()
+	background.Signal(o.isFilled)
+}
+
+func (o *outbox) addSlow(i slowItem) {
+	o.slow = append(o.slow, i)
+	if i.isFence() {
+		o.fences++
+	}
+}
+
+// take returns the next instructions, with at most one piece of a batch. It returns none if the queue is empty.
+func (o *outbox) take() []*api.Instruction {
+	out, batch := o.dequeue(len(o.pieces) == 0)
+	if batch != nil {
+		for data, rest := range wave.Pieces(batch.Encode()) {
+			o.pieces = append(o.pieces, &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: data, Rest: rest}}})
+		}
+	}
+	if len(o.pieces) > 0 {
+		out = append(out, o.pieces[0])
+		o.pieces = slices.Delete(o.pieces, 0, 1)
+	}
+	if len(o.pieces) > 0 {
+		background.Signal(o.isFilled)
+	}
+	return out
+}
+
+// dequeue removes the quick instructions. With takesSlow, it also removes the slow items up to the first batch.
+// A fence has only one piece, so it is on the stream before any later result.
+func (o *outbox) dequeue(takesSlow bool) (out []*api.Instruction, batch *wave.Batch) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	out, o.quick = o.quick, nil
+	count := 0
+	for ; takesSlow && batch == nil && count < len(o.slow); count++ {
+		i := o.slow[count]
+		if i.isFence() {
+			o.fences--
+		}
+		if i.instruction != nil {
+			out = append(out, i.instruction)
+		}
+		batch = i.batch
+	}
+	o.slow = slices.Delete(o.slow, 0, count)
+	if len(o.slow) > 0 {
+		background.Signal(o.isFilled)
+	}
+	return out, batch
+}

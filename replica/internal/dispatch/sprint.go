@@ -1,0 +1,67 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"farm/api"
+	"farm/replica/internal/background"
+	"farm/scheduler"
+)
+
+const (
+	// handOverPatience is the longest time for which the sprints delay a change of the leader.
+	handOverPatience = 3 * time.Second
+	handOverPoll     = 5 * time.Millisecond
+)
+
+// receivePieces passes the answers of sprints in a message to the roster.
+func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
+	if len(pieces) == 0 {
+		return nil
+	}
+	commands, err := x.d.roster.ReceivePieces(x.Session, pieces, now, &x.d.mu)
+	x.d.proposeForRoster(commands)
+	return err
+}
+
+// proposeForRoster proposes commands of the roster, and gives it their outcomes.
+func (d *Dispatcher) proposeForRoster(commands []scheduler.Command) {
+	for _, command := range commands {
+		d.store.Propose(command, func(_ scheduler.Result, err error) {
+			var next []scheduler.Command
+			d.mu.Lock()
+			d.roster.Reviewed(command, err)
+			if _, isOfSprint := command.(*scheduler.AdvanceSprint); isOfSprint && err == nil {
+				next = d.roster.SprintCommands()
+			}
+			d.mu.Unlock()
+			d.proposeForRoster(next)
+		})
+	}
+}
+
+// WithoutSprints calls a function that hands over the leadership. It first returns the rounds of all sprints
+// to the log, because the next leader could not continue them.
+func (d *Dispatcher) WithoutSprints(ctx context.Context, handOver func(context.Context) error) error {
+	d.addHandOvers(1)
+	defer d.addHandOvers(-1)
+	patience, cancel := context.WithTimeout(ctx, handOverPatience)
+	defer cancel()
+	for d.runsSprints() && background.Sleep(patience, handOverPoll) {
+	}
+	return handOver(ctx)
+}
+
+func (d *Dispatcher) addHandOvers(count int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.handOvers += count
+	d.roster.HoldSprints(d.handOvers > 0)
+}
+
+func (d *Dispatcher) runsSprints() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.roster.RunsSprints()
+}

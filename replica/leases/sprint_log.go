@@ -1,0 +1,113 @@
+package leases
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"farm/internal/work/wave"
+	"farm/scheduler"
+)
+
+// A sprint has at most one command on its way, and repeats that command after an error. So its notes reach
+// the journal once and in order, and before the end. If the log is slower than the output of the calls, the
+// next wave waits.
+
+const (
+	// tellEvery is the time after which the log learns the round, the output and the values of a sprint.
+	tellEvery = 500 * time.Millisecond
+	// commandNoteBytes is the size of the notes in one command, unless a single note is larger.
+	commandNoteBytes = 256 << 10
+	// backlogNoteBytes is the size of the waiting notes from which no wave begins.
+	backlogNoteBytes = 4 * commandNoteBytes
+)
+
+// sprintNews has the facts about a sprint that the log lacks.
+type sprintNews struct {
+	notes     []scheduler.SprintNote
+	noteBytes int // a part of sprintTable.used; includes the notes in command
+	letters   uint64
+	slowest   time.Duration
+	end       *scheduler.SprintEnd
+	lost      string
+
+	command    *scheduler.AdvanceSprint // the last one, until the log has it
+	isProposed bool
+	serial     uint64 // of the last command, like round and toldAt
+	round      uint64
+	toldAt     time.Time
+}
+
+func (n *sprintNews) isBacklogged() bool { return n.noteBytes >= backlogNoteBytes }
+
+func sizeOfNote(n scheduler.SprintNote) int { return wave.Note{Outcome: n.Outcome}.Size() }
+
+// keepNotes keeps the notes of an answer for the log. The memory of that answer includes them.
+func (p *sprint) keepNotes(notes []wave.Note) {
+	n := &p.news
+	for _, note := range notes {
+		outcome := bytes.Clone(note.Outcome) // or it would keep the letters in memory
+		n.notes = append(n.notes, scheduler.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsCell: p.place.Wave == 0, Outcome: outcome})
+		n.noteBytes += note.Size()
+		p.receivedBytes -= note.Size()
+	}
+}
+
+// nextCommand returns a command that the caller must propose, or nil.
+func (p *sprint) nextCommand(now time.Time) *scheduler.AdvanceSprint {
+	n := &p.news
+	if n.isProposed || p.stage == ended {
+		return nil
+	}
+	if n.command == nil {
+		hasNews := p.place.Round > n.round || len(n.notes) > 0 || n.letters > 0
+		isUrgent := p.stage == ending || n.noteBytes >= commandNoteBytes
+		if isDue := hasNews && now.Sub(n.toldAt) >= tellEvery; !isDue && !isUrgent {
+			return nil
+		}
+		n.command = p.takeNews(now)
+	}
+	n.isProposed = true
+	return n.command
+}
+
+// takeNews moves the news into a command. The end and the loss wait for the last notes.
+func (p *sprint) takeNews(now time.Time) *scheduler.AdvanceSprint {
+	n := &p.news
+	n.serial, n.round, n.toldAt = n.serial+1, p.place.Round, now
+	c := &scheduler.AdvanceSprint{Loop: p.Loop, Sprint: p.Number, Serial: n.serial, Round: n.round, Letters: n.letters, Slowest: int64(n.slowest)}
+	n.letters, n.slowest = 0, 0
+	count := 0
+	for size := 0; count < len(n.notes); count++ {
+		size += sizeOfNote(n.notes[count])
+		if size > commandNoteBytes && count > 0 {
+			break
+		}
+	}
+	c.Notes = slices.Clone(n.notes[:count])
+	n.notes = slices.Delete(n.notes, 0, count)
+	if len(n.notes) == 0 {
+		c.End, c.Lost = n.end, n.lost
+	}
+	return c
+}
+
+// commandReviewed receives the outcome of a command from nextCommand.
+func (t *sprintTable) commandReviewed(c *scheduler.AdvanceSprint, err error) {
+	p := t.byNumber[c.Sprint]
+	if p == nil || p.news.command != c {
+		return
+	}
+	p.news.isProposed = false
+	if err != nil {
+		return
+	}
+	p.news.command = nil
+	for _, note := range c.Notes {
+		p.news.noteBytes -= sizeOfNote(note)
+		t.used -= sizeOfNote(note)
+	}
+	if c.End != nil || c.Lost != "" {
+		p.stage = ended
+	}
+}

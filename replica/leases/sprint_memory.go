@@ -1,0 +1,47 @@
+package leases
+
+import "farm/internal/work/wave"
+
+// The leader counts the memory of all sprints together: the pieces of answers that are arriving, the decoded
+// answers, their letters until the next wave is answered, one encoding of each batch, and the notes that wait
+// for the log. What does not fit ends its sprint, and loses nothing. An answer names its size in its first
+// piece, so the leader can skip it without storing it.
+
+const (
+	// sprintMemory is the bound for all sprints.
+	sprintMemory = 256 << 20
+	// answerRoom is wave.Batch.Room.
+	answerRoom = 64 << 20
+	// maxAnswer is the size of the largest valid answer.
+	maxAnswer = answerRoom + 1<<20
+	// routedLetterBytes is the memory of a letter in the list of its receiver's holder, which grows by doubling.
+	routedLetterBytes = 176
+)
+
+// sprintAccount counts that memory.
+type sprintAccount struct{ used, limit int }
+
+// reserve adds bytes to the account and to one of its parts, and reports whether they fit.
+func (m *sprintAccount) reserve(part *int, bytes int) bool {
+	if bytes > m.limit-m.used {
+		return false
+	}
+	m.used += bytes
+	*part += bytes
+	return true
+}
+
+// release takes a part out of the account.
+func (m *sprintAccount) release(part *int) {
+	m.used -= *part
+	*part = 0
+}
+
+// memoryOf returns the bytes that an answer needs after decoding. They include copies of its notes.
+func memoryOf(a *wave.Answer, encodedBytes int) int {
+	size := max(encodedBytes, wave.SizeOf(a.Letters)) + routedLetterBytes*len(a.Letters)
+	for _, n := range a.Notes {
+		size += n.Size()
+	}
+	return size
+}

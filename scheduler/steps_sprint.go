@@ -1,0 +1,127 @@
+package scheduler
+
+import (
+	"strconv"
+
+	"farm/internal/wire"
+)
+
+// Any loss drops a whole stretch, so nothing within a stretch must last, and its rounds need no log. From
+// the level sprintedRounds on, they run as a sprint: the leader passes the waves on in memory (package
+// leases), and the workers make the calls. The state sees two rounds of tasks, and neither runs code:
+//
+//	opening    one task for each member places and loads it, and is the pattern of its calls
+//	sprinting  the loop has no task; AdvanceSprint brings output, values and the number of the round
+//	reporting  the cells of the last round report what their members have done in that round: a value,
+//	           files, a vote, a failure, and the messages that are not delivered yet
+//
+// So a sprint has a single way out, and the rules of the log deal with everything unusual. Suppose that
+// c3 sends a message with a priority in the second wave of round 40. The leader ends the sprint with that
+// wave. The cells of round 40 then submit all messages of the wave, and the log delivers them in the
+// usual order. Round 41 can open the next sprint, on the same drafts.
+//
+//	steps_sprint_open.go     which loops sprint
+//	steps_sprint_advance.go  the command of the leader
+//	steps_sprint_query.go    what the leader reads
+
+// sprintPhase is a state in the list above.
+type sprintPhase uint64
+
+const (
+	noSprint sprintPhase = iota
+	openingSprint
+	sprinting
+	reportingSprint
+)
+
+// Limits of the messages that the cell of a sprint's last round reports. They stem from many calls, so
+// the limits of one task would be too low. Package wave has the same numbers for the workers.
+const (
+	maxUndelivered      = 20_000
+	maxUndeliveredBytes = 4 << 20
+)
+
+// sprint has the stored facts about the sprint of a loop. It is zero while there is none.
+type sprint struct {
+	phase  sprintPhase
+	number uint64 // no other sprint of the farm has it
+	first  uint64 // round
+	began  int64  // log time
+	told   uint64 // accepted commands of the leader
+
+	// These fields are as in SprintEnd.
+	wave    uint64
+	unheard []string
+}
+
+func (p *sprint) append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.phase)), p.number), p.first)
+	b = wire.AppendUint(wire.AppendUint(wire.AppendInt(b, p.began), p.told), p.wave)
+	return appendStrings(b, p.unheard)
+}
+
+func readSprint(r *wire.Reader) sprint {
+	return sprint{phase: sprintPhase(r.Uint()), number: r.Uint(), first: r.Uint(), began: r.Int(), told: r.Uint(),
+		wave: r.Uint(), unheard: readStrings(r)}
+}
+
+// isIn reports whether a stretch that goes on has a sprint in the given phase.
+func (h *stretches) isIn(phase sprintPhase) bool {
+	return h.phase == drafting && h.sprint.phase == phase
+}
+
+// opensSprint reports whether a live task of a loop, which can be nil, opens a sprint.
+func (x *stepRecord) opensSprint(t *TaskRecord) bool {
+	return x != nil && x.stretch.isIn(openingSprint) && t.isCell()
+}
+
+// reportsSprint is like opensSprint for the cells of a sprint's last round.
+func (x *stepRecord) reportsSprint(t *TaskRecord) bool {
+	return x != nil && x.stretch.isIn(reportingSprint) && t.isCell()
+}
+
+// newCellID returns the ID of the next cell for a position. A sprint can end in its first round, and a
+// late report of an opening task must not pass for that round's cell.
+func (x *stepRecord) newCellID(position int) string {
+	if x.stretch.isIn(openingSprint) {
+		return x.id + "/o" + strconv.FormatUint(x.stretch.sprint.number, 36) + "-" + strconv.Itoa(position)
+	}
+	return x.cellID(x.round, position)
+}
+
+// submitLimits returns the greatest number of submissions in the report of a task, and their greatest size.
+func (l *stepStore) submitLimits(t *TaskRecord, level uint64) (count, bytes int) {
+	if l.of(t).reportsSprint(t) {
+		return maxUndelivered, maxUndeliveredBytes
+	}
+	return submitLimit(level), MaxSubmitBytes
+}
+
+// countSprintedWaves lets the chain of a new message include the waves that have run outside the log.
+// So an endless exchange of messages ends at the same wave as without a sprint.
+func (x *stepRecord) countSprintedWaves(message, parent *TaskRecord) {
+	if x.reportsSprint(parent) {
+		message.Depth += uint32(x.stretch.sprint.wave)
+	}
+}
+
+// lossAroundSprint is the part of lossInReport for the tasks that open or report a sprint.
+//
+// A report with the messages of many calls can exceed a limit that each call has kept. That is no
+// failure of the loop. The log therefore repeats these rounds itself, and judges each call.
+func (x *stepRecord) lossAroundSprint(t *TaskRecord, c *Complete, checked Result) string {
+	hasRunCode := len(c.Submits) > 0 || c.Files != nil
+	if x.opensSprint(t) && hasRunCode {
+		return "worker " + t.Worker + " has run code in a task that only loads namespace " + t.Namespace
+	}
+	if !x.reportsSprint(t) {
+		return ""
+	}
+	if checked.Code == Limit || c.Status == DraftLost {
+		x.stretch.rest.skip(x.round)
+	}
+	if checked.Code == Limit {
+		return "the messages of namespace " + t.Namespace + " did not fit into the log at once: " + checked.Detail
+	}
+	return ""
+}

@@ -1,0 +1,61 @@
+package scheduler
+
+import "slices"
+
+// SprintInfo tells the leader how a sprint must go on.
+type SprintInfo struct {
+	Loop   string
+	Number uint64
+	Group  []string // do not change it
+	Round  uint64   // as far as the log knows it
+	Told   uint64   // AdvanceSprint.Serial of the last accepted command
+	Ended  bool     // its cells report; the fields below are then zero
+
+	// No round begins after Last, or from the log time Until on.
+	Last  uint64
+	Until int64
+
+	EndsWithRound bool
+	EndsWithWave  bool   // the farm would refuse or hold back the next calls
+	Lost          string // the cause for which the stretch is lost, or empty
+}
+
+// Sprints returns the sprints that the leader runs or has ended. A sprint writes few entries, so the clock of
+// the state is behind. The caller therefore passes the present log time.
+func (s *State) Sprints(now int64) (list []SprintInfo) {
+	at := s.moment()
+	at.now = max(at.now, now)
+	for _, x := range s.steps.loops {
+		h := &x.stretch
+		if !h.isIn(sprinting) && !h.isIn(reportingSprint) {
+			continue
+		}
+		v := SprintInfo{Loop: x.id, Number: h.sprint.number, Group: x.group, Round: x.round, Told: h.sprint.told, Ended: h.isIn(reportingSprint)}
+		if !v.Ended {
+			v.Last, v.Until = x.rounds, h.dueAt()
+			v.EndsWithRound = x.stopping || s.obstacleToStretch(x) != noCause
+			v.EndsWithWave = !s.callsPassFreely(x)
+			s.holders.judgeSprint(x, &v, at)
+		}
+		list = append(list, v)
+	}
+	return list
+}
+
+// judgeSprint adds the consequences of the workers to the description of a running sprint.
+func (d *draftHolders) judgeSprint(x *stepRecord, v *SprintInfo, at moment) {
+	holders, areAll := d.holdersOf(x)
+	if !areAll {
+		name := x.group[slices.IndexFunc(x.group, func(name string) bool { return d.of(name) == nil })]
+		v.Lost = describeLostHolder(name)
+		return
+	}
+	if slices.ContainsFunc(holders, func(w *Worker) bool { return x.endsTooSoon(w, at) }) {
+		v.EndsWithRound = true
+	}
+	// seekSpareWorker needs a task, so the cells of a round must come now and then.
+	isSpare := func(w *Worker) bool { return x.couldUse(w) && !slices.Contains(holders, w) }
+	if len(holders) < len(x.group) && at.now >= x.stretch.sprint.began+spreadAfter && slices.ContainsFunc(d.workers.list, isSpare) {
+		v.EndsWithRound = true
+	}
+}
