@@ -176,7 +176,8 @@ func (m *member) record(a *Attempt, r Report) {
 		r.release()
 		return
 	}
-	m.report, m.report.Submits = r, nil
+	r.Submits = nil
+	m.report = r
 	if r.Files != nil || r.Complete.Files != nil {
 		s.exitWith(wave.AfterRound)
 	}
