@@ -171,7 +171,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 		}
 		var stay time.Duration
 		if !t.Draining {
-			stay = ns.moveTime()
+			stay = ns.moveTime() + ns.openingTime()
 		}
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true

@@ -3,6 +3,7 @@ package attempts
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"farm/api"
 	"farm/internal/work/wave"
@@ -79,6 +80,18 @@ type member struct {
 	sent    []*api.Submit // all subtasks
 	letters []wave.Letter // the same subtasks, as far as they are letters
 	note    *api.Outcome  // nil if the journal wants nothing
+}
+
+// openingWait is the further time for which a task that opens a sprint waits for a slot. The scheduler has put its
+// member beside its neighbours, and a return could part them for the whole stretch.
+const openingWait = 5 * time.Second
+
+// openingTime returns openingWait if such a task is next in the namespace, and otherwise 0.
+func (ns *CachedNamespace) openingTime() time.Duration {
+	if len(ns.queue) > 0 && ns.queue[0].opens != 0 {
+		return openingWait
+	}
+	return 0
 }
 
 // openSprint ends a task that opens a sprint, and makes its namespace a member.
