@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/work/wave"
 )
 
 // opened returns an outbox with an open stream.
@@ -139,5 +140,25 @@ func TestReportsWithLargeFilesFitIntoMessages(t *testing.T) {
 	}
 	if taken != reports {
 		t.Errorf("%d reports have left", taken)
+	}
+}
+
+// A large answer must not hold up the next report, and none of it may reach the next stream.
+func TestReportsPassBetweenPieces(t *testing.T) {
+	o := opened()
+	o.Answer(make([]byte, 3*wave.PieceBytes))
+	o.Answer([]byte("next"))
+	if m, more := o.take(); len(m.Pieces) != 1 || m.Pieces[0].Rest != 2*wave.PieceBytes || !more {
+		t.Errorf("the first message has %d pieces, more %v", len(m.Pieces), more)
+	}
+	o.Report(report("a"))
+	if m, more := o.take(); len(m.Completes) != 1 || len(m.Pieces) != 1 || !more {
+		t.Errorf("the second message has %d reports and %d pieces", len(m.Completes), len(m.Pieces))
+	}
+	o.BeginHello()
+	o.Answer([]byte("early"))
+	o.Open()
+	if m, more := o.take(); len(m.Pieces) > 0 || more {
+		t.Errorf("the new stream gets %d pieces", len(m.Pieces))
 	}
 }
