@@ -73,6 +73,7 @@ func (s *State) advanceLoop(x *stepRecord) {
 
 // endRound follows the success of all tasks of a round.
 func (s *State) endRound(x *stepRecord) {
+	s.steps.counts.countRound(&x.stretch)
 	if x.stretch.phase == drafting {
 		s.endDraftedRound(x)
 		return

@@ -169,3 +169,26 @@ func (s *State) RoundOf(t *TaskRecord) (round uint64, position int, group []stri
 	}
 	return max(x.round, 1), position, x.group
 }
+
+// LoopCounts has the rounds and messages that loops have run, including those of lost stretches.
+type LoopCounts struct {
+	Rounds, Messages                 uint64 // as tasks
+	SprintedRounds, SprintedMessages uint64
+}
+
+// TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the replicated state.
+func (s *State) TakeLoopCounts() (counts LoopCounts) {
+	counts, s.steps.counts = s.steps.counts, LoopCounts{}
+	return counts
+}
+
+// countRound follows the success of all tasks of a round.
+func (n *LoopCounts) countRound(h *stretches) {
+	switch {
+	case h.isIn(openingSprint):
+	case h.isIn(reportingSprint):
+		n.SprintedRounds++
+	default:
+		n.Rounds++
+	}
+}

@@ -112,6 +112,8 @@ func (l *stepStore) recordProgress(x *stepRecord, c *AdvanceSprint, at moment) {
 		h.explain(noCause) // a round has ended without a store
 		h.pace.round = recentPeak(h.pace.round, c.Slowest)
 	}
+	l.counts.SprintedRounds += c.Round - x.round
+	l.counts.SprintedMessages += c.Letters
 	x.round = c.Round
 	l.journalNotes(x, c.Notes, at.level)
 	l.changed(x, at.now)

@@ -44,18 +44,18 @@ func (s *State) describeStandstill(x *stepRecord) string {
 	if len(waiting) == 0 {
 		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.round, x.id)
 	}
-	if slices.ContainsFunc(waiting, s.awaitsWorkOutsideStep) {
+	if slices.ContainsFunc(waiting, func(t *TaskRecord) bool { return s.steps.awaitsWorkOutside(t, s.tasks) }) {
 		return ""
 	}
 	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
 		x.round, waiting[0].ID)
 }
 
-// awaitsWorkOutsideStep reports whether a task depends on a live task outside its step, whose end can let it start.
-func (s *State) awaitsWorkOutsideStep(t *TaskRecord) bool {
+// awaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can let it start.
+func (l *stepStore) awaitsWorkOutside(t *TaskRecord, tasks taskTable) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
-		other := s.tasks.byID[id]
-		return other != nil && s.steps.of(other) != s.steps.of(t)
+		other := tasks.byID[id]
+		return other != nil && l.of(other) != l.of(t)
 	})
 }
 

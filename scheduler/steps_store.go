@@ -56,6 +56,7 @@ type stepStore struct {
 	dirty   []*stepRecord
 
 	journals journalStore
+	counts   LoopCounts
 }
 
 type wakingStep struct{ step *stepRecord }

@@ -287,6 +287,9 @@ func (s *State) leaveStep(t *TaskRecord) {
 	k.phase = arriving
 	s.steps.stepEvent(t, s.Clock)
 	s.steps.leaveStretch(x, t, s.Clock)
+	if k.inLoop && !t.isCell() && t.State == Succeeded {
+		s.steps.counts.Messages++
+	}
 	position, inGroup := x.positions[t.Namespace]
 	switch {
 	case k.void:

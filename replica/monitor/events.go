@@ -65,6 +65,7 @@ type Observer struct {
 // Observe reports the events in an entry. Call it from fsm.MachineOptions.OnApply.
 func (o *Observer) Observe(a fsm.Applied, leads bool) {
 	lostAttempts, before := a.State.TakeLost(), o.order
+	loopCounts := a.State.TakeLoopCounts()
 	o.order = a.State.Order
 	if !leads {
 		return
@@ -77,6 +78,7 @@ func (o *Observer) Observe(a fsm.Applied, leads bool) {
 	if o.Metrics != nil {
 		o.Metrics.tasks.count(a.State.Clock, events)
 		o.Metrics.calls.count(a.State, events)
+		o.Metrics.loops.count(loopCounts)
 	}
 	if o.Tracer != nil {
 		o.Tracer.record(a.State, before, events)

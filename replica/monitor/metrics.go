@@ -23,6 +23,7 @@ type Metrics struct {
 	tasks     *taskCounters
 	calls     *callCounters
 	reads     *readCounters
+	loops     *loopCounters
 	logWrites prometheus.Histogram
 	scrapers  *scrapers
 }
@@ -34,7 +35,7 @@ func NewMetrics(collect func(Scrape)) *Metrics {
 		Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
 		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
 	})}
-	m.reads = newReadCounters(r)
+	m.reads, m.loops = newReadCounters(r), newLoopCounters(r)
 	r.MustRegister(m.logWrites, scrapeFunc(collect), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }

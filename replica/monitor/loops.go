@@ -1,0 +1,36 @@
+package monitor
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"farm/scheduler"
+)
+
+// loopCounters counts the work of loops. Most rounds of a loop with --store-every have no tasks, so the
+// counters of tasks miss them.
+type loopCounters struct {
+	rounds, sprintedRounds     prometheus.Counter
+	messages, sprintedMessages prometheus.Counter
+}
+
+func newLoopCounters(r *prometheus.Registry) *loopCounters {
+	pair := func(name, help string) (inLog, inMemory prometheus.Counter) {
+		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"via"})
+		r.MustRegister(v)
+		return v.WithLabelValues("log"), v.WithLabelValues("memory")
+	}
+	c := &loopCounters{}
+	c.rounds, c.sprintedRounds = pair("farm_loop_rounds_total", "Rounds that loops have run, as tasks in the log or in the memory of the leader.")
+	c.messages, c.sprintedMessages = pair("farm_loop_messages_total", "Messages that loops have delivered, as tasks in the log or in the memory of the leader.")
+	return c
+}
+
+func (c *loopCounters) count(n scheduler.LoopCounts) {
+	if n == (scheduler.LoopCounts{}) { // as in most entries
+		return
+	}
+	c.rounds.Add(float64(n.Rounds))
+	c.sprintedRounds.Add(float64(n.SprintedRounds))
+	c.messages.Add(float64(n.Messages))
+	c.sprintedMessages.Add(float64(n.SprintedMessages))
+}
