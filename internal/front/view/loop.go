@@ -104,6 +104,8 @@ func LoopSummary(l *tasks.Loop) string {
 		return fmt.Sprintf("loop %s has ended after round %d, in which all namespaces voted to stop", l.ID, l.Done)
 	case l.State == tasks.Succeeded:
 		return fmt.Sprintf("loop %s has ended after round %d of %d", l.ID, l.Done, l.Rounds)
+	case l.Stopping && l.StoreEvery > 0:
+		return fmt.Sprintf("loop %s will stop after round %d of %d at the earliest", l.ID, l.Done+1, l.Rounds)
 	case l.Stopping:
 		return fmt.Sprintf("loop %s will stop after round %d of %d", l.ID, l.Done+1, l.Rounds)
 	}

@@ -30,8 +30,10 @@ func unstoredSummary(l *tasks.Loop) string {
 	switch {
 	case l.State == tasks.Failed:
 		verb, round = "has failed in", l.FailedRound
-	case l.Stopping:
+	case l.Stopping && l.Storing:
 		verb = "will stop after storing"
+	case l.Stopping:
+		verb = "will stop after storing at least" // the farm learns the running round only now and then
 	case l.Storing:
 		verb = "stores"
 	}
@@ -108,7 +110,7 @@ func (n *LoopNews) stopLine(l *tasks.Loop) (line string) {
 		line = n.OwnStop(l)
 	}
 	if line == "" && hasUnstoredRounds(l) {
-		line = fmt.Sprintf("loop %s stores round %d before it stops", l.ID, l.RunningRound)
+		line = fmt.Sprintf("loop %s stores at least round %d before it stops", l.ID, l.RunningRound)
 	}
 	return line
 }

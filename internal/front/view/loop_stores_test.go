@@ -11,12 +11,12 @@ import (
 func TestSummaryNamesTheStoredRound(t *testing.T) {
 	const shown = " of 99; the namespaces show round 10"
 	for want, l := range map[string]tasks.Loop{
-		"runs round 17" + shown:                    {State: tasks.Running, RunningRound: 17},
-		"stores round 11" + shown:                  {State: tasks.Running, RunningRound: 11, Storing: true},
-		"will stop after storing round 17" + shown: {State: tasks.Running, RunningRound: 17, Stopping: true},
-		"has failed in round 17" + shown:           {State: tasks.Failed, FailedRound: 17},
-		"runs round 11 of 99":                      {State: tasks.Running, RunningRound: 11},
-		"has stopped after round 10 of 99":         {State: tasks.Cancelled, RunningRound: 10},
+		"runs round 17" + shown:                             {State: tasks.Running, RunningRound: 17},
+		"stores round 11" + shown:                           {State: tasks.Running, RunningRound: 11, Storing: true},
+		"will stop after storing at least round 17" + shown: {State: tasks.Running, RunningRound: 17, Stopping: true},
+		"has failed in round 17" + shown:                    {State: tasks.Failed, FailedRound: 17},
+		"runs round 11 of 99":                               {State: tasks.Running, RunningRound: 11},
+		"has stopped after round 10 of 99":                  {State: tasks.Cancelled, RunningRound: 10},
 	} {
 		l.ID, l.Rounds, l.Done, l.StoreEvery = "heat", 99, 10, time.Minute
 		if got := LoopSummary(&l); got != "loop heat "+want {
@@ -49,5 +49,5 @@ func TestEachNewsOfALoopComesOnce(t *testing.T) {
 	l.StoresBecause = "its loops have 100 MiB of variables"
 	expect()
 	l.Stopping = true
-	expect("loop heat stores round 17 before it stops")
+	expect("loop heat stores at least round 17 before it stops")
 }
