@@ -37,6 +37,14 @@ var needed = map[string][]string{
 	"package leases passes on why drafts do not fit into a worker":          {"scheduler.Complete.Shortage"},
 	"a drain, a stopping node and --idle-exit wait for the store of a loop": {"scheduler.State.UnstoredDrafts", "worker.Stats.HasDrafts"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
+	"the leader runs the rounds of a stretch outside the log": {
+		"scheduler.AdvanceSprint", "scheduler.SprintNote", "scheduler.SprintEnd", "scheduler.SprintInfo", "scheduler.State.Sprints",
+		"scheduler.SprintBegan", "scheduler.SprintDropped", "scheduler.Complete.Notes",
+		"scheduler.Draft.OpensSprint", "scheduler.Draft.ReportsSprint", "scheduler.Draft.LastWave", "scheduler.Draft.Unheard",
+		"replica/leases.Roster.ReceivePieces", "replica/leases.Roster.SprintCommands",
+		"replica/leases.Roster.HoldSprints", "replica/leases.Roster.RunsSprints",
+	},
+	"the metrics count the rounds and messages of loops": {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

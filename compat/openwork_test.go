@@ -51,6 +51,14 @@ var worksOfLevel11 = []changedWork{
 		before: "1", across: "0", after: "0",
 	},
 	{
+		what: "the messages of a loop with --store-every", begin: beginRing, finish: finishRing,
+		before: ringInTheLog, across: ringInMemory, after: ringInMemory,
+	},
+	{
+		what: "those messages on a worker of the release", begin: func(*mixed, string) {}, finish: runRingOnOldWorker,
+		before: ringInTheLog, across: ringInTheLog, after: ringInTheLog,
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},

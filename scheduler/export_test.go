@@ -57,3 +57,14 @@ func WantSpread(s *State, loop string) {
 		h.wanted = bySpareWorker
 	}
 }
+
+// KeepInLog follows a command. If that has begun a loop with stretches, no round of the loop opens a sprint.
+func KeepInLog(s *State, command Command) {
+	c, opens := WithoutToken(command).(*OpenStep)
+	if !opens {
+		return
+	}
+	if x := s.steps.open[c.ID]; x != nil && x.stretch.isUsed() {
+		x.stretch.rest.skip(maxRounds)
+	}
+}

@@ -41,6 +41,9 @@ func (d dice) pick(name string, ids []string) (chosen string) {
 // stableID removes the serial number from the ID of a loop's task, as in "l/r1-0-5z/2". That
 // number depends on all earlier tasks. So does the one in "a/r19/2", a subtask of a reused ID.
 func stableID(id string) string {
+	if loop, rest, opensSprint := strings.Cut(id, "/o"); opensSprint {
+		return strings.Replace(stableID(loop+"/r"+rest), "/r", "/o", 1)
+	}
 	loop, rest, _ := strings.Cut(id, "/r")
 	cell, message, _ := strings.Cut(rest, "/")
 	serial := strings.LastIndex(cell, "-")

@@ -22,7 +22,7 @@ const (
 // Work that remains after that would wait for ever, and unseen.
 func (h *history) end() {
 	h.dice, h.actor = dice(h.plan.seed).with("end"), h.tokens["admin"]
-	h.plan = h.plan.without("busy entry", "shared entry", "outage", "repeated report", "abandoned upload")
+	h.plan = h.plan.without("busy entry", "shared entry", "outage", "repeated report", "abandoned upload", "new leader")
 	h.log("the end")
 	h.upgrade()
 	h.restartReplica()
@@ -68,13 +68,15 @@ func (h *history) finishWork() {
 		case len(running) > 0:
 			h.newAttempt(running[0]).deliver()
 			idle = 0
+		case h.leadSprints():
+			idle = 0
 		case len(h.unfinished()) == 0:
 			return
 		default:
 			h.wait([]int64{200 * second, 200 * second, longestDelay}[idle])
 			idle++
 			h.catchUp()
-			if len(h.running()) > 0 {
+			if len(h.running()) > 0 || len(h.s.Sprints(0)) > 0 {
 				idle = 0
 			}
 		}
@@ -176,7 +178,7 @@ func (h *history) checkLeaks() {
 			h.do(&ChangeStep{ID: id, Change: RemoveStep})
 		}
 	}
-	for _, name := range allNamespaces {
+	for _, name := range slices.Concat(allNamespaces, modelGroup) {
 		h.do(&Submit{ID: "remove-" + name, Namespace: name, Kind: Drop})
 	}
 	for _, d := range slices.Clone(h.s.Deployments()) {

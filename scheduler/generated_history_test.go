@@ -41,6 +41,8 @@ type history struct {
 	lastRefused uint64   // the newest incarnation from before a restore
 	recent      [][]byte // encoded commands
 	lastStep    string
+	sprinters   map[uint64]*sprinter // by the number of their sprint
+	model       modelLoop
 
 	eventCount int
 	edit       func(Command) // changes each command before it is applied, or is nil
@@ -74,7 +76,7 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}}
+	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}, exactModel{}}
 }
 
 type faultKind string
@@ -94,7 +96,8 @@ type fault struct {
 
 func newHistory(p *plan, level uint64) *history {
 	return &history{plan: p, level: level, isAlone: level < NewestLevel, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
-		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, drafts: map[AttemptRef]Draft{}, tookEffect: map[string]bool{}}
+		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, drafts: map[AttemptRef]Draft{}, tookEffect: map[string]bool{},
+		sprinters: map[uint64]*sprinter{}, model: modelLoop{drafts: map[modelDraft]uint64{}}}
 }
 
 func (h *history) play() *history {
@@ -257,6 +260,9 @@ func (h *history) do(c Command) Result {
 			h.logCommand(c)
 		}
 		results = append(results, r.state.Step(decoded))
+		if !h.plan.has(sprints) {
+			KeepInLog(r.state, c)
+		}
 	}
 	r := results[0]
 	if other := results[len(results)-1]; r != other {

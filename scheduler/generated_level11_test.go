@@ -11,8 +11,8 @@ import (
 
 var level11 = levelPair{
 	newer:       11,
-	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers},
-	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch"},
+	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers, sprints},
+	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch", "model loop"},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
 		ordinaryUse: "TestJobKeepsItsRemovedFailure",
@@ -53,6 +53,11 @@ var level11 = levelPair{
 		ordinaryUse: "TestWorkerThatCannotHelpCausesNoStore",
 		needs:       "loop, run rounds, store now and then, join a worker, scarce workers, " + changingWorkers,
 		expect:      expectStoreForASpareWorker,
+	}, {
+		reason:      "the rounds of a stretch have no tasks, except for those that open and report a sprint",
+		ordinaryUse: "TestLoopsThatDoNotSprint",
+		needs:       "loop, run rounds, store now and then, " + sprints,
+		expect:      expectOpeningTasks,
 	}},
 }
 

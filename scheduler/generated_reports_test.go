@@ -124,6 +124,7 @@ func (h *history) running() []*TaskRecord {
 }
 
 func (h *history) reportAny() bool {
+	h.leadSprints()
 	t := h.pickTask(h.running())
 	return t != nil && h.report(t)
 }
@@ -229,6 +230,7 @@ func (a *attempt) deliver() bool {
 	if a.Status == Success && a.task.Job != "" {
 		a.InputsDone, a.Outcome = uint64(a.inputs), outcomeOf(a.inputs, -1)
 	}
+	a.followModel()
 	a.keepDraft()
 	if apiconv.MayDivide(a.Complete) {
 		apiconv.AddParts(a.s, a.Complete)

@@ -28,12 +28,16 @@ const (
 
 // runRounds lets the tasks of loops succeed for a while, so that other actions meet open stretches.
 func (h *history) runRounds() (reported bool) {
+	if h.happens("model loop", 4) {
+		h.meetModelLoop()
+	}
 	isRunning := func(x *StepInfo) bool { return x.State == Running }
 	if !slices.ContainsFunc(h.s.Loops(nil), isRunning) {
 		h.upgrade()
 		h.runLoop(oneOf(h, "which", h.loopID(), h.freshID()))
 	}
 	for i := range 2 + h.roll("reports", 14) {
+		h.using(h.nth(i), func() { h.leadSprints() })
 		running := slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return h.s.DraftOf(t).Cell == nil })
 		if len(running) == 0 {
 			break
@@ -80,15 +84,24 @@ func (a *attempt) lacksMemory() {
 // storeMark names the variable that each member sets in the store of a stretch.
 func storeMark(stretch uint64) string { return fmt.Sprint("v/stretch", stretch) }
 
+// runNoCode removes all from a report that code could have caused, except for its status.
+func (a *attempt) runNoCode() {
+	c := a.Complete
+	*c = Complete{Task: c.Task, Attempt: c.Attempt, Status: c.Status, Worker: c.Worker, Incarnation: c.Incarnation,
+		Epoch: c.Epoch, BaseVersion: c.BaseVersion, Stretch: c.Stretch, Draft: c.Draft}
+}
+
 // keepDraft removes the changes from a report, because the worker keeps them as a draft.
 func (a *attempt) keepDraft() {
 	switch d := a.drafts[attemptOf(a.task)]; {
 	case d.Stores:
-		c := a.Complete
-		*c = Complete{Task: c.Task, Attempt: c.Attempt, Status: c.Status, Worker: c.Worker, Incarnation: c.Incarnation,
-			Epoch: c.Epoch, BaseVersion: c.BaseVersion, Stretch: c.Stretch, Draft: c.Draft, Delta: c.Delta}
-		c.Delta.Put = append(c.Delta.Put, Item{Key: storeMark(d.Stretch), Value: []byte{1}})
-		c.Delta.Sort()
+		delta := a.Delta
+		a.runNoCode()
+		a.Delta = delta
+		a.Delta.Put = append(a.Delta.Put, Item{Key: storeMark(d.Stretch), Value: []byte{1}})
+		a.Delta.Sort()
+	case d.OpensSprint != 0:
+		a.runNoCode()
 	case d.Stretch != 0:
 		a.Delta = Delta{}
 	}

@@ -55,7 +55,7 @@ func (s *State) settled() plainRecords {
 
 // describe returns an effect as text.
 func (e Effect) describe() string {
-	names := [...]string{"", "assigned", "ended", "stop", "voided", "settled", "forgotten", "job ended", "dismissed", "resumed", "stopped"}
+	names := [...]string{"", "assigned", "ended", "stop", "voided", "settled", "forgotten", "job ended", "dismissed", "resumed", "stopped", "sprint began", "sprint dropped"}
 	var b strings.Builder
 	b.WriteString(names[e.Kind])
 	if t := e.Task; t != nil {

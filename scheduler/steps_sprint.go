@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"strconv"
+	"strings"
 
 	"farm/internal/wire"
 )
@@ -83,10 +83,11 @@ func (x *stepRecord) reportsSprint(t *TaskRecord) bool {
 // newCellID returns the ID of the next cell for a position. A sprint can end in its first round, and a
 // late report of an opening task must not pass for that round's cell.
 func (x *stepRecord) newCellID(position int) string {
+	id := x.cellID(x.round, position)
 	if x.stretch.isIn(openingSprint) {
-		return x.id + "/o" + strconv.FormatUint(x.stretch.sprint.number, 36) + "-" + strconv.Itoa(position)
+		return x.id + "/o" + strings.TrimPrefix(id, x.id+"/r")
 	}
-	return x.cellID(x.round, position)
+	return id
 }
 
 // submitLimits returns the greatest number of submissions in the report of a task, and their greatest size.

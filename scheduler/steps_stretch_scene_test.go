@@ -13,6 +13,9 @@ import (
 // with onEachLevel, let the loop "l" run into a stretch, cause one event, and compare the logs of the
 // members with those of a loop without stretches. Round 1 is ordinary, so a loss in the first stretch
 // leaves one stored round. testdata/stretches.txt shows the commands of such a loop one by one.
+//
+// These tests are about the tasks of a stretch, so they keep its rounds in the log. The files
+// steps_sprint*_test.go have the rounds that leave it.
 
 // stretchScene is a scene whose worker keeps drafts. Each cell of the loop "l" appends its round to
 // the log of its namespace, and sends that round to the next namespace. Any other task appends its body.
@@ -21,11 +24,22 @@ type stretchScene struct {
 	drafts      map[string]keptDraft // by namespace
 	incarnation uint64
 	sendsTo     string // each cell also sends to this namespace, unless it is empty
+	maySprint   bool
+}
+
+// do applies a command that must succeed.
+func (s *stretchScene) do(c Command) {
+	s.t.Helper()
+	s.scene.do(c)
+	if !s.maySprint {
+		KeepInLog(s.state, c)
+	}
 }
 
 type keptDraft struct {
 	stretch, epoch, count uint64
 	log                   string
+	sprintsFrom           uint64 // round
 }
 
 // interval is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
@@ -123,6 +137,13 @@ func (s *stretchScene) run(t *TaskRecord) *Complete {
 	}
 	switch round, position, _ := s.state.RoundOf(t); {
 	case d.Stores:
+	case d.OpensSprint != 0:
+		kept.sprintsFrom = round
+	case d.ReportsSprint != 0 && d.LastWave > 0:
+		kept.log += strings.TrimPrefix(logAfter(round), logAfter(kept.sprintsFrom-1))
+	case d.ReportsSprint != 0:
+		kept.log += strings.TrimPrefix(logAfter(round-1), logAfter(kept.sprintsFrom-1))
+		fallthrough // the last wave has run the cells
 	case t.isCell() && strings.HasPrefix(t.ID, "l/"):
 		kept.log += fmt.Sprint(" ", round)
 		for _, name := range strings.Fields(trio[(position+1)%len(trio)] + " " + s.sendsTo) {

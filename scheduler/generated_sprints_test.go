@@ -1,0 +1,304 @@
+package scheduler_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/dev/seeds"
+	. "farm/scheduler"
+)
+
+// This file has the leader and the workers of sprints. The calls of most loops do nothing there, and their
+// reporting cells do whatever a cell can. But the model loop has a program: each member hashes all its calls in
+// their order, and the hash decides its messages. So a message that is lost, doubled or early gives a hash that
+// the loop without --store-every never has.
+
+// sprints is the feature without which a history keeps all rounds in the log.
+const sprints = "sprints"
+
+const wrongModel faultKind = "a member of the model loop has a state that it could not have without stretches"
+
+const (
+	modelID        = "z"
+	modelItem      = "v/hash"
+	maxModelRounds = 40
+)
+
+var modelGroup = []string{"z0", "z1", "z2"}
+
+// modelCall is a cell or a message of the model loop.
+type modelCall struct {
+	from, to int
+	wave     uint64
+	input    uint64 // the round of a cell
+}
+
+// run returns the hash of the receiver after the call, and the messages that it sends.
+func (c modelCall) run(hash uint64) (uint64, []modelCall) {
+	const lastWave = 3
+	d := dice(hash).with(fmt.Sprint(c.wave, c.input))
+	var sent []modelCall
+	for i := 0; c.wave < lastWave && i < d.roll("messages", 3); i++ {
+		sent = append(sent, modelCall{from: c.to, to: d.nth(i).roll("receiver", len(modelGroup)), wave: c.wave + 1, input: uint64(d.nth(i))})
+	}
+	return uint64(d), sent
+}
+
+func cellsOfModel(round uint64) (cells []modelCall) {
+	for position := range modelGroup {
+		cells = append(cells, modelCall{to: position, input: round})
+	}
+	return cells
+}
+
+// runModelWave makes the calls of a wave, and returns the next wave. It tells each new hash.
+func runModelWave(calls []modelCall, hashes []uint64, tell func(position int)) (next []modelCall) {
+	for _, c := range calls {
+		var sent []modelCall
+		hashes[c.to], sent = c.run(hashes[c.to])
+		next = append(next, sent...)
+		tell(c.to)
+	}
+	slices.SortStableFunc(next, func(a, b modelCall) int { return a.from - b.from })
+	return next
+}
+
+// modelHashes has the hashes of all members after each round, and modelStates has each hash that a member ever has.
+var modelHashes, modelStates = runModel()
+
+func runModel() (afterRound [][]uint64, states []map[uint64]bool) {
+	hashes := make([]uint64, len(modelGroup))
+	for range modelGroup {
+		states = append(states, map[uint64]bool{0: true})
+	}
+	for round := range uint64(maxModelRounds + 1) {
+		afterRound = append(afterRound, slices.Clone(hashes))
+		for calls := cellsOfModel(round + 1); len(calls) > 0; {
+			calls = runModelWave(calls, hashes, func(position int) { states[position][hashes[position]] = true })
+		}
+	}
+	return afterRound, states
+}
+
+// modelLoop has what the workers know of the model loop.
+type modelLoop struct {
+	hasBegun bool
+	drafts   map[modelDraft]uint64 // hashes
+	opened   [3]modelDraft         // by position: the draft after the newest task that has opened a sprint
+
+	undelivered int // messages that reporting cells have submitted
+}
+
+// modelDraft names the draft of a member after some tasks.
+type modelDraft struct {
+	stretch, count uint64
+	position       int
+}
+
+// meetModelLoop begins, resumes or stops the model loop, or submits other work in one of its members.
+func (h *history) meetModelLoop() {
+	if h.level < level11.newer || h.plan.has("send damaged commands") { // these could write any hash
+		return
+	}
+	h.upgrade()
+	c := &OpenStep{ID: modelID, Group: modelGroup, Rounds: maxModelRounds, Task: cell("", "")}
+	c.StoreEvery = oneOf(h, "interval", second/200, 60*second, 60*second)
+	switch x := h.s.StepInfo(modelID, nil); {
+	case !h.model.hasBegun:
+		h.model.hasBegun = h.send("", c)
+	case x == nil:
+	case x.State != Running:
+		c.Resume = true
+		h.send("", c)
+	case h.roll("stops", 12) == 0:
+		h.send("", &ChangeStep{ID: modelID, Change: StopStep})
+	case h.roll("reads", 12) == 0:
+		h.send("", cell(h.freshID(), oneOf(h, "member", modelGroup...)))
+	}
+}
+
+func (h *history) storedHash(position int) (hash uint64) {
+	value, _ := h.s.Item(modelGroup[position], modelItem)
+	_, _ = fmt.Sscan(string(value), &hash) // a new member has none
+	return hash
+}
+
+// followModel replaces the deeds of an attempt in a member of the model loop by those of its program.
+func (a *attempt) followModel() {
+	position := slices.Index(modelGroup, a.task.Namespace)
+	if position < 0 || a.Status != Success {
+		return
+	}
+	shortage, duration := a.Shortage, a.Duration
+	a.runNoCode()
+	a.Shortage, a.Duration = shortage, duration
+	if StepOf(a.task) != modelID {
+		return
+	}
+	d := a.drafts[attemptOf(a.task)]
+	hash := a.storedHash(position)
+	if d.Count > 0 {
+		hash = a.model.drafts[modelDraft{d.Stretch, d.Count, position}]
+	}
+	next := modelDraft{d.Stretch, d.Count + 1, position}
+	var sent []modelCall
+	switch {
+	case d.Stores:
+	case d.OpensSprint != 0:
+		a.model.opened[position] = next
+	case d.ReportsSprint != 0:
+		p := a.sprinters[d.ReportsSprint]
+		hash = p.hashes[position]
+		sent = slices.DeleteFunc(slices.Clone(p.calls), func(c modelCall) bool { return c.from != position })
+		a.model.undelivered += len(sent)
+	default:
+		hash, sent = a.modelCall(position).run(hash)
+	}
+	a.model.drafts[next] = hash
+	a.Delta.Put = []Item{{Key: modelItem, Value: fmt.Append(nil, hash)}}
+	for _, c := range sent {
+		message := cell(a.nextID(), modelGroup[c.to])
+		message.Body, _ = proto.Marshal(&api.Work{Source: fmt.Sprint(c.wave, c.input)})
+		a.Submits = append(a.Submits, message)
+	}
+}
+
+// modelCall returns the call for which a task stands.
+func (a *attempt) modelCall(position int) modelCall {
+	c := modelCall{to: position}
+	if a.task.Parent == "" {
+		c.input, _, _ = a.s.RoundOf(a.task)
+		return c
+	}
+	var work api.Work
+	_ = proto.Unmarshal(a.task.ReadBody(), &work) // exactModel notices any mistake
+	_, _ = fmt.Sscan(work.Source, &c.wave, &c.input)
+	return c
+}
+
+// exactModel is the promise that the model loop commits only the states of a loop without stretches.
+type exactModel struct{}
+
+func (exactModel) follow(h *history, _ *event) {
+	if !h.model.hasBegun {
+		return
+	}
+	x := h.s.StepInfo(modelID, nil)
+	isBetweenRounds := x != nil && x.RunningRound == x.Done && x.Failures == 0 && x.State != Running
+	for position, name := range modelGroup {
+		hash := h.storedHash(position)
+		isRemoved := h.s.Namespace(name) == nil || !h.s.Namespace(name).Exists()
+		if !modelStates[position][hash] || (isBetweenRounds && !isRemoved && hash != modelHashes[x.Done][position]) {
+			h.fail(wrongModel, "%s has the hash %d, and the loop is %+v", name, hash, x)
+		}
+	}
+}
+
+// sprinter is the leader's side of a sprint, together with the members on its workers.
+type sprinter struct {
+	round, wave uint64 // the last that has run
+	hashes      []uint64
+	calls       []modelCall // of the next wave
+}
+
+// leadSprints runs some waves of each sprint, and reports whether there was one.
+func (h *history) leadSprints() (found bool) {
+	for _, v := range h.s.Sprints(h.now) {
+		if !v.Ended {
+			found = true
+			h.using(h.dice.with(v.Loop), func() { h.leadSprint(v) })
+		}
+	}
+	return found
+}
+
+func (h *history) leadSprint(v SprintInfo) {
+	h.noteEffect(sprints, true)
+	c := &AdvanceSprint{Loop: v.Loop, Sprint: v.Number, Serial: v.Told + 1, Round: v.Round, Lost: v.Lost}
+	if c.Lost == "" && h.happens("new leader", 12) {
+		c.Lost = "the leader has changed"
+	}
+	for i := 0; c.Lost == "" && c.End == nil && i <= h.roll("waves", 12); i++ {
+		p := h.runWave(v)
+		c.Round = p.round
+		if p.wave == 0 {
+			c.Notes = append(c.Notes, SprintNote{Round: p.round, IsCell: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
+		}
+		isLastRound := v.EndsWithRound || p.round >= v.Last || h.now >= v.Until
+		endsEarly := h.plan.has("early end of a sprint") && h.nth(i).roll("ends early", 12) == 0
+		if v.EndsWithWave || endsEarly || (isLastRound && len(p.calls) == 0) {
+			c.End = &SprintEnd{Wave: p.wave, IsFull: endsEarly && h.roll("full", 4) == 0}
+		}
+	}
+	h.send("", c)
+	if h.happens("repeated report", 4) {
+		h.send("", c)
+	}
+}
+
+// runWave runs the next wave of a sprint. A loop without a program has one wave in each round.
+func (h *history) runWave(v SprintInfo) *sprinter {
+	p := h.sprinters[v.Number]
+	if v.Told == 0 && (p == nil || p.round < v.Round) {
+		p = &sprinter{round: v.Round - 1}
+		for _, draft := range h.model.opened {
+			p.hashes = append(p.hashes, h.model.drafts[draft])
+		}
+		h.sprinters[v.Number] = p
+	}
+	p.wave++
+	if len(p.calls) == 0 {
+		p.round, p.wave, p.calls = p.round+1, 0, cellsOfModel(p.round+1)
+	}
+	if v.Loop != modelID {
+		p.calls = nil
+	}
+	p.calls = runModelWave(p.calls, p.hashes, func(int) {})
+	return p
+}
+
+// Workers, leaders, queues and backups disturb the model loop, and end its sprints in every wave.
+func TestGeneratedSprints(t *testing.T) {
+	about := &subject{name: "sprints", without: []string{"send damaged commands"},
+		features: []string{sprints, "early end of a sprint", "short attempt", "new leader", "repeated report"},
+		frequent: []string{"run rounds", "model loop", "store now and then", "shared entry"}}
+	var sprinted, undelivered int
+	for seed := range seeds.Range(10, 60) {
+		p := newPlanAbout(about, seed)
+		h := p.play(NewestLevel)
+		if len(h.faults) > 0 {
+			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
+		}
+		sprinted, undelivered = sprinted+len(h.sprinters), undelivered+h.model.undelivered
+	}
+	t.Logf("%d sprints have returned %d messages to the log", sprinted, undelivered)
+	if undelivered == 0 {
+		t.Error("no sprint has ended in the middle of a round")
+	}
+}
+
+// expectOpeningTasks expects other IDs for the cells with which a round of a stretch begins. From then on the
+// levels have different tasks, so TestGeneratedSprints compares the variables.
+func expectOpeningTasks(e *evidence, want view) {
+	renamed := map[string]string{}
+	for _, t := range e.live() {
+		id := stableID(t.ID)
+		isNewCell := t.Parent == "" && e.previous[fact{taskState, id}] == ""
+		if d := e.s.DraftOf(t); isNewCell && d.Stretch != 0 && !d.Stores {
+			renamed[id] = strings.Replace(id, "/r", "/o", 1)
+		}
+	}
+	for f, value := range e.older {
+		if id, isRenamed := renamed[f.name]; isRenamed {
+			want[f], want[fact{f.aspect, id}] = "", value
+		}
+		if id, isRenamed := renamed[strings.TrimSpace(value)]; isRenamed && f.aspect == lineOrder {
+			want[f] = id + " "
+		}
+	}
+}
