@@ -165,6 +165,8 @@
 // (internal/run/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
 // or a task fails, dropStretch takes the loop back to its stored round (steps_stretch_loss.go).
 //
+// Most rounds of a stretch skip this way: in a sprint, the leader runs them without tasks (steps_sprint.go).
+//
 // # Jobs
 //
 //   - A map knows the ranges of inputs that it has received, and refuses them a second time (job_received.go).

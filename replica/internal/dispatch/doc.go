@@ -6,7 +6,7 @@
 // leader rebuilds that from the state and from the messages of the workers that connect to it.
 //
 // The package never decides which worker gets a task, because the scheduler does. Package leases has
-// the rules for sessions and leases.
+// the rules for sessions, leases and sprints.
 //
 // A worker machine gets the capability level:N for each feature level from 3 that it supports (machine.go). Work that
 // an older machine would misread must need that capability.
