@@ -134,7 +134,8 @@ func (t *Tracker) gather(s *sprint, b *wave.Batch) bool {
 		}
 		m := ns.sprinter
 		isInGroup := uint(m.position) < uint(len(place.Group)) && place.Group[m.position] == name
-		if !isInGroup || byPosition[m.position] != nil || m.part.Step.Round != b.Round {
+		hasSamePlace := len(m.part.Step.Group) == len(place.Group) && m.part.Step.Round == b.Round
+		if !isInGroup || !hasSamePlace || byPosition[m.position] != nil {
 			return false
 		}
 		named, byPosition[m.position] = append(named, m), m

@@ -25,7 +25,7 @@ func (a *Attempt) ReportsSprint() bool { return a.reports != 0 }
 // awaitCalls follows the arrival of a reporting task.
 func (t *Tracker) awaitCalls(a *Attempt) {
 	m := a.Namespace.sprinter
-	if m == nil || m.call == nil || !m.sprint.ended {
+	if m == nil || m.call == nil {
 		return
 	}
 	m.reporter = a
@@ -97,7 +97,7 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 
 func (m *member) isReportedBy(a *Attempt) bool {
 	s := m.sprint
-	return s.ended && s.number == a.reports && s.at.Round == a.Assign.Step.Round && m.ns.draft.tasks == a.draft
+	return s.ended && s.number == a.reports && s.at.Round == a.Assign.Step.Round
 }
 
 func lostReport(cause string) Report {
@@ -146,8 +146,11 @@ func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (com
 	t.Start(a, unstoppable{}, now)
 	in, r := a.Assign, t.takeReport(a)
 	return func() Report {
-		tasks := (len(r.Submits) + taskopts.MaxMessages - 1) / taskopts.MaxMessages // that could have sent them
-		chunks, err := attach(in, r.Submits, min(tasks*taskopts.MaxSubmissionBytes, wave.MaxUndeliveredBytes))
+		room := taskopts.MaxSubmissionBytes
+		if len(r.Submits) > taskopts.MaxMessages { // their names alone can fill that, and small arguments are not worth a chunk
+			room *= 2
+		}
+		chunks, err := attach(in, r.Submits, room)
 		if err == nil && sizeOfSubtasks(r.Submits) <= wave.MaxUndeliveredBytes {
 			r.Chunks = append(r.Chunks, chunks...)
 			return r

@@ -202,5 +202,5 @@ func (t *Tracker) endSprint(s *sprint, b *wave.Batch) {
 		t.dropSprint(s, "the worker has missed a wave of the sprint")
 		return
 	}
-	s.ended, s.unheard = true, b.Unheard || s.exit.EndsWave()
+	s.ended, s.unheard = true, b.Unheard
 }
