@@ -188,7 +188,7 @@ func (f *modelFarm) execute(w *sprintWorker, a *Attempt) {
 	}
 	r := successOf(a)
 	r.Outcome, r.Process = &api.Outcome{}, keeper
-	a.FurtherBegun = f.random.IntN(len(a.Further) + 1)
+	a.FurtherBegun += f.random.IntN(len(a.Further) + 1)
 	arguments := [][]byte{nil}
 	if a.Work.IsMessage {
 		arguments[0] = a.Work.Encoded[0]

@@ -164,6 +164,7 @@ func TestWrongEndsLoseTheSprint(t *testing.T) {
 	}{
 		"a swallowed wave":        {round: 5, number: 1, unheard: true},
 		"a swallowed round":       {round: 6, unheard: true},
+		"a later round":           {round: 6},
 		"an earlier round":        {round: 4},
 		"its own letters skipped": {edit: sending(messageTo("c1")), round: 5, number: 1},
 		"a subtask skipped":       {edit: sending(messageTo("other")), round: 5, number: 1},
@@ -172,7 +173,7 @@ func TestWrongEndsLoseTheSprint(t *testing.T) {
 			w := sprinting(t)
 			w.runParts(c.edit)
 			w.end(c.round, c.number, c.unheard)
-			w.wantLost(c.round)
+			w.wantLost(5)
 		})
 	}
 }
@@ -198,6 +199,117 @@ func TestReportOfAnotherRoundIsALoss(t *testing.T) {
 	w.runParts(nil)
 	w.end(5, 0, false)
 	w.wantLost(6)
+}
+
+func TestReportOfAnotherSprintIsALoss(t *testing.T) {
+	w := sprinting(t)
+	w.runParts(nil)
+	w.end(5, 0, false)
+	w.sprint++
+	w.wantLost(5)
+}
+
+func TestRunningWaveAcceptsNoSuccessor(t *testing.T) {
+	for name, b := range map[string]*wave.Batch{
+		"the next wave":      {Place: wave.Place{Sprint: 41, Round: 5, Wave: 1}},
+		"an answer as heard": {Place: wave.Place{Sprint: 41, Round: 5}, Order: wave.End},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := sprinting(t)
+			w.tell(b)
+			w.wantLost(5)
+		})
+	}
+}
+
+func TestEndedSprintRunsNoWave(t *testing.T) {
+	w := sprinting(t)
+	w.end(5, 0, true)
+	w.endCall(w.startCall(), nil)
+	w.endCall(w.startCall(), nil)
+	w.tell(w.batch(wave.Run, 6, 0))
+	if a := w.takeAnswer(); a.Lost == "" {
+		t.Errorf("the answer is %+v", a)
+	}
+	w.handle(&api.Instruction{Do: &api.Instruction_Forget{Forget: "c1"}})
+	if c := w.reportOf(0, 5); c.Ending != api.Ending_SUCCESS {
+		t.Errorf("the report is %v", c)
+	}
+}
+
+func TestMembersBelongToOneSprintAndPosition(t *testing.T) {
+	for name, place := range map[string]*api.StepPlace{"another sprint": {OpensSprint: 50, Position: 2}, "another position": {OpensSprint: 41, Position: 1}} {
+		w := newSprintWorker(t, 3, 0)
+		w.open(5)
+		place.Round, place.Stretch, place.Group = 5, 7, w.group
+		w.assigned["loop/o"] = true
+		w.handle(assign(&api.Assign{Task: "loop/o", Namespace: "c2", Load: &api.Load{}, Step: place}))
+		w.wantNoCall()
+		w.members = []int{0, 2}
+		w.tell(w.firstBatch(5))
+		if a := w.takeAnswer(); a.Lost == "" {
+			t.Errorf("%s: the answer is %+v", name, a)
+		}
+	}
+}
+
+func TestNoMemberJoinsAfterTheFirstWave(t *testing.T) {
+	w := sprinting(t)
+	w.runParts(nil)
+	w.assignTo(2, &api.StepPlace{Round: 5, OpensSprint: w.sprint}, &api.Work{})
+	w.wantNoCall()
+	if w.namespaces["c2"].hasUnreportedRounds() {
+		t.Error("the namespace has joined")
+	}
+}
+
+func TestOtherEffectsEndTheWave(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*Report)
+		want wave.Exit
+	}{
+		"a removal": {func(r *Report) { r.Removes = true }, wave.Failure},
+		"an import": {func(r *Report) { r.Access = &api.Access{} }, wave.OtherSubtask},
+		"a request": {func(r *Report) { r.Replies = []string{"x"} }, wave.OtherSubtask},
+		"a misfit":  {func(r *Report) { r.Misfits = []*api.Misfit{{}} }, wave.OtherSubtask},
+	} {
+		w := sprinting(t)
+		w.runParts(nil)
+		w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "f")))
+		w.endCall(w.startCall(), c.edit)
+		exit := w.takeAnswer().Exit
+		w.end(5, 1, true)
+		r := w.reportOf(0, 5)
+		hasEffect := r.Removes || r.Access != nil || len(r.Replies)+len(r.Misfits) > 0
+		if exit != c.want || !hasEffect {
+			t.Errorf("%s: the exit is %d, and the report %v", name, exit, r)
+		}
+	}
+}
+
+// The budget for responses could otherwise be full of parts, and no letter would ever end.
+func TestPartKeepsNoBudget(t *testing.T) {
+	w, releases := sprinting(t), 0
+	if w.Len() != 2 || w.Count(Waiting) != 2 {
+		t.Errorf("the worker counts %d calls, of which %d wait", w.Len(), w.Count(Waiting))
+	}
+	w.runParts(func(r *Report) { r.Release = func() { releases++ } })
+	early := releases
+	w.end(5, 0, false)
+	w.reportOf(0, 5)
+	if early != 1 || releases != 1 {
+		t.Errorf("%d releases after the part, and %d in the end", early, releases)
+	}
+}
+
+func TestDrainWaitsForAnUnreportedFailure(t *testing.T) {
+	w := newSprintWorker(t, 1, 0)
+	w.open(5)
+	w.tell(w.firstBatch(5))
+	w.endCall(w.startCall(), failing)
+	if !w.HasDrafts() {
+		t.Error("the worker can end")
+	}
 }
 
 func TestLoopCanDoWithoutAnOpenedSprint(t *testing.T) {
@@ -279,9 +391,6 @@ func TestFailureWaitsForItsReport(t *testing.T) {
 	w.end(5, 1, true)
 	w.reportOf(1, 5)
 	w.Evict(0)
-	if !w.HasDrafts() {
-		t.Error("a drain does not wait for the report")
-	}
 	c := w.reportOf(0, 5)
 	const want = "message second from c2: no"
 	if c.Ending != api.Ending_PERMANENT || c.Outcome.Error.Message != want || c.Cause != "panic: "+want {
@@ -321,8 +430,9 @@ func TestReportingTaskStandsInForItsCall(t *testing.T) {
 	if !long.isCancelled {
 		t.Fatal("the call goes on")
 	}
+	w.handle(assign(&api.Assign{Task: "other"}))
 	w.endCall(long, func(r *Report) { r.Ending = api.Ending_STOPPED })
-	w.wantNoCall()
+	w.Next() // the cancelled task is ahead of the other one
 	if c := w.take(first); c.Ending != api.Ending_STOPPED || len(w.answers) > 0 {
 		t.Errorf("the report is %v", c)
 	}
