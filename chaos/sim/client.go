@@ -89,10 +89,10 @@ func (w *world) inject(e *Event) {
 	case doStop:
 		w.callFarm("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
 	case doDepose:
-		if n := w.leader; n != nil {
-			w.depose(n)
-			n.after(n.messageDelay(), n.stepDown)
-			w.after(w.randomDuration(w.rnd, time.Millisecond, 300*time.Millisecond), w.elect)
+		if n := w.leader; n != nil && w.plan.hasOnlyPlannedEnds() {
+			w.handOver(n, w.now+handOverTime)
+		} else if n != nil {
+			w.deposeNow(n)
 		}
 	default:
 		if k := w.worker(e.Who); k != nil {
@@ -102,6 +102,13 @@ func (w *world) inject(e *Event) {
 			n.injectFault(e)
 		}
 	}
+}
+
+// deposeNow ends a leadership, and lets a node win the next election.
+func (w *world) deposeNow(n *node) {
+	w.depose(n)
+	n.after(n.messageDelay(), n.stepDown)
+	w.after(w.randomDuration(w.rnd, time.Millisecond, 300*time.Millisecond), w.elect)
 }
 
 func (w *world) worker(id string) *worker {

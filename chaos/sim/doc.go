@@ -119,7 +119,7 @@
 //	unbroken  each namespace runs the tasks of a loop in the order of a run without faults
 //	stretch   a loop that stores only now and then commits only states that an unbroken loop could have, with the
 //	          same total of random transfers; no other task runs in a member between two stores; a planned
-//	          end costs no stretch
+//	          end costs no stretch. Two thirds of these loops sprint, and faults follow their batches
 //	growth    a loop keeps one succeeded task for each member, and no record of the others
 //	undo      an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the

@@ -15,7 +15,7 @@ import (
 // sharedChunk is an encoded message with only a field that resultOf ignores.
 var sharedChunk = mustMarshal(&api.Outcome{Type: "large"})
 
-func mustMarshal(o *api.Outcome) []byte {
+func mustMarshal(o proto.Message) []byte {
 	b, err := proto.Marshal(o)
 	if err != nil {
 		panic(err)
@@ -45,7 +45,8 @@ func (n *node) uploadChunks(c *scheduler.Complete) {
 	if c.LargeResult == nil {
 		return
 	}
-	if lost := c.Task + c.Worker; hashOf("lost "+lost)%4 == 0 && !n.w.chunksLost[lost] {
+	mayExpire := !n.w.plan.hasOnlyPlannedEnds() // the next report of a draft would overtake this one, and cost the stretch
+	if lost := c.Task + c.Worker; hashOf("lost "+lost)%4 == 0 && !n.w.chunksLost[lost] && mayExpire {
 		n.w.chunksLost[lost] = true
 		return
 	}

@@ -58,7 +58,7 @@ func (k *worker) endWhenDrained(over, back time.Duration) {
 	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasDrafts()
 	switch {
 	case k.w.now >= over:
-		k.w.hasHastyEnd = true
+		k.w.mayLoseStretch = true
 	case isBusy || k.sending:
 		k.after(tickTime, func() { k.endWhenDrained(over, back) })
 		return
@@ -73,8 +73,9 @@ func (c *checker) continuesDraft(task string) bool {
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop.
 func (c *checker) checkNewLoss(x *scheduler.StepInfo) {
-	blamesWorker := strings.Contains(x.LastLoss, "takes no more tasks") || strings.Contains(x.LastLoss, "has stopped before")
-	if blamesWorker && !c.w.hasHastyEnd && c.w.plan.hasOnlyPlannedEnds() {
+	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
+	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })
+	if blamesEnd && !c.w.mayLoseStretch && c.w.plan.hasOnlyPlannedEnds() {
 		c.w.fail("stretch", "all workers have left on purpose and in time, but the loop has lost a stretch: %s", x.LastLoss)
 	}
 }

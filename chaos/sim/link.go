@@ -32,7 +32,12 @@ type link struct {
 }
 
 // Push implements leases.Link.
-func (l *link) Push(i *api.Instruction) { l.out = append(l.out, i) }
+func (l *link) Push(i *api.Instruction) {
+	l.out = append(l.out, i)
+	if i.GetPiece() != nil {
+		l.mayBreakWave()
+	}
+}
 
 // End implements leases.Link.
 func (l *link) End(why error) {
@@ -130,6 +135,7 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		l.started[b.Task] = b.Attempt
 	}
 	l.session.RecordMessage(m, n.w.mono())
+	n.receivePieces(l, m.Pieces)
 	cmds, err := l.session.Commands(m)
 	if err != nil {
 		n.w.fail("panic", "encode a report: %v", err)

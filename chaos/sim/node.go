@@ -522,6 +522,11 @@ func (n *node) proposeReviewed(command scheduler.Command) {
 	}
 	n.propose(command, func(_ scheduler.Result, err error) {
 		n.roster.Reviewed(command, err)
+		if _, isOfSprint := command.(*scheduler.AdvanceSprint); isOfSprint && err == nil {
+			for _, next := range n.roster.SprintCommands() {
+				n.proposeReviewed(next)
+			}
+		}
 		n.sendInstructions()
 	})
 }

@@ -28,7 +28,7 @@ const seriesLevel = 3
 // capabilities returns what the worker states in its Hello. The third worker knows no series and no folders.
 func (k *worker) capabilities() []string {
 	if k.w.plan.objects || k.w.plan.steps {
-		return methodCapabilities()
+		return k.w.plan.withoutSprints(methodCapabilities())
 	}
 	if k.id == "w3" {
 		return k.has

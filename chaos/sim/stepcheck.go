@@ -76,6 +76,8 @@ func (c *checker) followStepCommand(cmd scheduler.Command, r scheduler.Result) {
 		if step := c.steps[x.ID]; step != nil {
 			c.followStepChange(step, x.Change, r)
 		}
+	case *scheduler.AdvanceSprint:
+		c.followSprint(x, r)
 	case *scheduler.Submit:
 		if x.Step != "" {
 			c.followCell(c.steps[x.Step], c.tasks[x.ID], r.Code)

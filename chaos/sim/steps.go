@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"farm/api"
 	"farm/scheduler"
 )
 
@@ -177,7 +178,7 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 		c.Task = cellCommand(id)
 	}
 	if id == stretchedID && rounds > 0 {
-		c.Task.Body, c.StoreEvery = work{op: opTurn}.body(), int64(w.plan.storeEvery())
+		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
 	}
 	return c
 }

@@ -26,7 +26,7 @@ func (k *worker) checkStopped() {
 			return
 		}
 		for _, a := range k.tracker.Attempts() {
-			if a.State == attempts.Reported || k.stopping[a] {
+			if a.State == attempts.Reported || k.stopping[a] || k.stopsCallOf(a) {
 				continue
 			}
 			switch t := s.Task(a.Task).LiveAttempt(a.Number); {

@@ -23,13 +23,16 @@ const (
 	stretchedGroup = "pqrs"
 	newsReceiver   = "z" // gets a message from the first member in each round that newsEvery divides
 	newsEvery      = 9
+	thankEvery     = 2
 )
 
 // Operations of that loop.
 const (
-	opTurn = "turn" // the cell
-	opPay  = "pay"  // adds n to the money
-	opNews = "news" // is the message to newsReceiver
+	opTurn  = "turn"  // the cell
+	opPay   = "pay"   // adds n to the money
+	opGreet = "greet" // goes from position n to one member, which changes with the rounds
+	opThank = "thank" // is the answer to opGreet, in each round that thankEvery divides
+	opNews  = "news"  // is the message to newsReceiver
 )
 
 // Keys of its variables.
@@ -38,7 +41,9 @@ const (
 	totalKey  = "total"
 )
 
-func (k work) isOfStretchedLoop() bool { return k.op == opTurn || k.op == opPay || k.op == opNews }
+func (k work) isOfStretchedLoop() bool {
+	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews}, k.op)
+}
 
 // addStretchedLoop adds the loop, and a user who interrupts it and works in its namespaces.
 func (d *planner) addStretchedLoop() {
@@ -68,12 +73,12 @@ func (p *Plan) storeEvery() time.Duration {
 }
 
 // draftLimits returns the memory of each worker. In a quarter of the plans, the variables of the loop
-// outgrow it: each round adds about 12 bytes to each member.
+// outgrow it: each round adds about 25 bytes to each member.
 func (p *Plan) draftLimits() attempts.DraftLimits {
 	if p.Seed%4 != 3 || p.hasOnlyPlannedEnds() {
 		return attempts.DraftLimits{}
 	}
-	return attempts.DraftLimits{Offered: 400 * int64(1+p.Seed/4%4), Own: 300, OwnSetting: "its --own-memory"}
+	return attempts.DraftLimits{Offered: 800 * int64(1+p.Seed/4%4), Own: 600, OwnSetting: "its --own-memory"}
 }
 
 // runInStretchedLoop completes the report of a task.
@@ -95,33 +100,60 @@ func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 		})
 	}
 	total, _ := strconv.Atoi(items[totalKey])
-	total += x.work.n
-	if x.work.op == opTurn {
+	send := func(namespace string, message work) {
+		id := fmt.Sprint(x.Task, "/", len(r.Submits)+1)
+		r.Submits = append(r.Submits, &api.Submit{Id: id, Namespace: namespace, Work: &api.Work{IsMessage: true, Call: "do", Inputs: [][]byte{message.body()}}})
+	}
+	deed, size := fmt.Sprint(x.work.op, place.Round), len(place.Group)
+	switch x.work.op {
+	case opTurn:
 		amount := int(luck >> 8 % 100)
 		total -= amount
-		receiver := place.Group[(place.Position+place.Round)%len(place.Group)]
-		pay := child{id: x.Task + "/1", namespace: receiver, work: work{op: opPay, n: amount}}
-		r.Submits = append(r.Submits, pay.submit())
+		send(place.Group[(place.Position+place.Round)%size], work{op: opPay, n: amount})
+		send(place.Group[place.Round%size], work{op: opGreet, n: place.Position})
 		if place.Position == 0 && place.Round%newsEvery == 0 {
-			news := child{id: x.Task + "/2", namespace: newsReceiver, work: work{op: opNews}}
-			r.Submits = append(r.Submits, news.submit())
+			send(newsReceiver, work{op: opNews})
+		}
+	case opPay:
+		total += x.work.n
+	case opGreet:
+		deed += fmt.Sprint("by", x.work.n)
+		if place.Round%thankEvery == 0 && x.work.n != place.Position { // so a worker can have no call in that wave
+			send(place.Group[x.work.n], work{op: opThank})
 		}
 	}
 	addChanges(report, &scheduler.Delta{Put: []scheduler.Item{
-		{Key: roundsKey, Value: fmt.Appendf(nil, "%s%s%d ", items[roundsKey], x.work.op, place.Round)},
+		{Key: roundsKey, Value: []byte(items[roundsKey] + deed + " ")},
 		{Key: totalKey, Value: fmt.Append(nil, total)},
 	}})
 }
 
-// unbrokenRounds returns the variable roundsKey of a member and of newsReceiver after some rounds.
-func unbrokenRounds(rounds uint64) (member, receiver string) {
-	for round := uint64(1); round <= rounds; round++ {
-		member += fmt.Sprintf("%s%d %s%[2]d ", opTurn, round, opPay)
-		if round%newsEvery == 0 {
-			receiver += fmt.Sprintf("%s%d ", opNews, round)
+// unbrokenMember returns the variable roundsKey of a member after some rounds.
+func unbrokenMember(rounds, position, size int) string {
+	var deeds strings.Builder
+	for round := 1; round <= rounds; round++ {
+		fmt.Fprintf(&deeds, "%s%d ", opTurn, round)
+		for sender := range size {
+			if (sender+round)%size == position {
+				fmt.Fprintf(&deeds, "%s%d ", opPay, round)
+			}
+			if round%size == position {
+				fmt.Fprintf(&deeds, "%s%dby%d ", opGreet, round, sender)
+			}
+		}
+		if round%thankEvery == 0 && round%size != position {
+			fmt.Fprintf(&deeds, "%s%d ", opThank, round)
 		}
 	}
-	return member, receiver
+	return deeds.String()
+}
+
+// unbrokenNews is like unbrokenMember for newsReceiver.
+func unbrokenNews(rounds int) (deeds string) {
+	for round := newsEvery; round <= rounds; round += newsEvery {
+		deeds += fmt.Sprintf("%s%d ", opNews, round)
+	}
+	return deeds
 }
 
 func (x *expectedStep) isStretched() bool { return x != nil && x.id == stretchedID }
@@ -145,9 +177,10 @@ func (c *checker) findStretchedTasks(effects []scheduler.Effect) {
 	}
 }
 
-// hasOpenStretch reports whether a task of the loop must run on a draft.
+// hasOpenStretch reports whether a task of the loop must run on a draft, or the loop sprints.
 func (c *checker) hasOpenStretch(x *expectedStep) bool {
-	return slices.ContainsFunc(x.unfinished(), func(k *expectedTask) bool { return c.state.DraftOf(c.state.Task(k.id)).Stretch != 0 })
+	needsDraft := func(k *expectedTask) bool { return c.state.DraftOf(c.state.Task(k.id)).Stretch != 0 }
+	return len(c.state.Sprints(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
 }
 
 // checkStretchedLoop checks that the committed state is one that an unbroken loop could have.
@@ -182,20 +215,19 @@ func (c *checker) checkStretchedLoop(x *expectedStep) {
 
 // compareWithUnbroken checks the namespaces of the loop. They show a round exactly, or a part of the next.
 func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool) {
-	least, leastNews := unbrokenRounds(done)
-	most, mostNews := least, leastNews
+	first, last := int(done), int(done)
 	if !isExact {
-		most, mostNews = unbrokenRounds(done + 1)
+		last++
 	}
 	compare := func(name, least, most string) {
 		if got := c.namespace(name).items[roundsKey]; !strings.HasPrefix(got, least) || !strings.HasPrefix(most, got) {
 			c.w.fail("stretch", "after %d stored rounds, %s has %q", done, name, got)
 		}
 	}
-	compare(newsReceiver, leastNews, mostNews)
+	compare(newsReceiver, unbrokenNews(first), unbrokenNews(last))
 	sum := 0
-	for _, name := range x.group {
-		compare(name, least, most)
+	for position, name := range x.group {
+		compare(name, unbrokenMember(first, position, len(x.group)), unbrokenMember(last, position, len(x.group)))
 		total, _ := strconv.Atoi(c.namespace(name).items[totalKey])
 		sum += total
 	}

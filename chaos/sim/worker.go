@@ -8,7 +8,6 @@ import (
 
 	"farm/api"
 	"farm/internal/run/agent/attempts"
-	"farm/internal/work/wave"
 	"farm/scheduler"
 )
 
@@ -249,6 +248,7 @@ func (k *worker) welcome() {
 
 // Started implements attempts.Outbox.
 func (k *worker) Started(a *api.AttemptRef) {
+	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Attempt}] = true
 	k.addMessage(func(m *api.FromWorker) { m.Began = append(m.Began, a) })
 }
 
@@ -262,13 +262,6 @@ func (k *worker) Report(r *api.Complete) {
 
 // ReportSoon implements attempts.Outbox.
 func (k *worker) ReportSoon(r *api.Complete) { k.Report(r) }
-
-// Answer implements attempts.Outbox.
-func (k *worker) Answer(encoded []byte) {
-	for data, rest := range wave.Pieces(encoded) {
-		k.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
-	}
-}
 
 // Return implements attempts.Outbox.
 func (k *worker) Return(a *api.AttemptRef) {
@@ -336,7 +329,7 @@ func (k *worker) dispatch() {
 }
 
 func (k *worker) startAttempt(a *attempts.Attempt) {
-	x := &execution{Attempt: a, worker: k, work: readWork(a.Assign.Work)}
+	x := &execution{Attempt: a, worker: k, work: workOf(a)}
 	x.delay = k.delayOf(x)
 	k.tracker.Start(a, x, k.now())
 	if !a.Pooled {
@@ -346,7 +339,6 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 		x.view = k.viewOf(x)
 	}
 	k.useCheckpoints(x)
-	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Number}] = true
 	k.w.checker.instructions[x.id()] = a.Assign
 	if k.blindAttempt(x) || k.sickAttempt(x) {
 		return
@@ -366,6 +358,9 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 			}
 		})
 		return
+	}
+	if x.isLongCall() {
+		d = longCallTime
 	}
 	k.after(d+x.delay, func() { k.finish(x) })
 }

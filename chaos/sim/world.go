@@ -78,6 +78,9 @@ type EventCounts struct {
 	stores   int // that have committed several rounds
 	dropped  int // lost stretches
 	tight    int // rounds that were stored because a worker lacked memory
+	sprints  int // that have returned to the log
+	unheard  int // those that have ended without all answers
+	broken   int // faults directly after a batch or an answer
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -125,6 +128,9 @@ func (s *EventCounts) add(o EventCounts) {
 	s.stores += o.stores
 	s.dropped += o.dropped
 	s.tight += o.tight
+	s.sprints += o.sprints
+	s.unheard += o.unheard
+	s.broken += o.broken
 	s.Snapshots += o.Snapshots
 }
 
@@ -203,7 +209,7 @@ type world struct {
 	trace   []string
 	err     error
 
-	hasHastyEnd bool // a leaving worker has run out of time
+	mayLoseStretch bool // a planned end has run out of time, or a full farm has discarded a task of the loop
 }
 
 // epoch is the wall-clock time at the start, in Unix nanoseconds.
