@@ -26,6 +26,7 @@ func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]
 	if err := c.sendCheckpoint(ctx, input, data); err != nil {
 		return nil, err
 	}
+	go c.watch()
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()

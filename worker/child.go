@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/base/zones"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/wire"
@@ -36,14 +37,9 @@ const (
 	requestFD  = 3
 	responseFD = 4
 
-	// watchDelay is the running time after which a child starts to listen for a
+	// watchDelay is the longest time for which a request runs before the child listens for a
 	// cancellation. A short request is not worth a second goroutine.
-	watchDelay = 2 * time.Millisecond
-	// yieldInterval is the time after which the goroutine that reads requests calls the Go
-	// scheduler. If a goroutine runs for 10 ms without such a call, the runtime's monitor
-	// thread takes away its processor in each read, and then uses much processor time
-	// itself.
-	yieldInterval = 5 * time.Millisecond
+	watchDelay = 20 * time.Millisecond
 	// progressInterval is the minimum time between two reports of progress.
 	progressInterval = 50 * time.Millisecond
 )
@@ -117,10 +113,10 @@ func runChild(start func(host) engine) int {
 // answerRequests reports the denied confinement measures to the worker, and then answers
 // its requests.
 func answerRequests(start func(host) engine, l childLimits, denied []string) int {
-	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan incoming), calls: checkpointCalls{replies: make(chan []byte, 1)}}
+	c := &connection{out: quietpipe.NewWriter(responseFD), nextFrames: make(chan incoming), calls: checkpointCalls{replies: make(chan []byte, 1)}}
 	c.heapGoals = make(chan int64, 1)
 	gauge := gcpace.NewGauge(c.announce)
-	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), frame.ReadAhead)
+	c.in = bufio.NewReaderSize(quietpipe.NewReader(requestFD), frame.ReadAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
 	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint, gauge: gauge})
 	gauge.Zero()
@@ -130,7 +126,6 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 	}
 	var places round.Pipe
 	for {
-		c.callScheduler()
 		f := c.nextFrame()
 		switch {
 		case f.err != nil:
@@ -236,22 +231,21 @@ func brokenChild(err error) *response {
 	return &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Internal, Message: err.Error()}}
 }
 
-// connection is the child's end of the protocol. During the first watchDelay of a request,
+// connection is the child's end of the protocol. At the beginning of a request,
 // no goroutine reads. After that, watch reads, so that it notices a cancellation.
 type connection struct {
-	in  *bufio.Reader // requests; only one goroutine reads at a time
-	out *os.File      // responses and progress
+	in  *bufio.Reader     // requests; only one goroutine reads at a time
+	out *quietpipe.Writer // responses and progress
 
 	large     map[string][]byte // items of the next request
 	heapGoals chan int64        // gets the content of each frameHeapGoal
 
-	lastYield time.Time // time of the last call of the Go scheduler
 	lastInput time.Time // time of the request, or of the last frameNextInput
 
-	mu       sync.Mutex // guards cancel, watching and timer
+	mu       sync.Mutex // guards cancel, watching and hasTimer
 	cancel   context.CancelFunc
 	watching bool
-	timer    *time.Timer
+	hasTimer bool
 
 	nextFrames chan incoming // contains the next request, if watch has read it
 	calls      checkpointCalls
@@ -273,14 +267,6 @@ func (c *connection) read() incoming {
 	return incoming{t, body, err}
 }
 
-// callScheduler calls the Go scheduler if yieldInterval has passed.
-func (c *connection) callScheduler() {
-	if now := time.Now(); now.Sub(c.lastYield) > yieldInterval {
-		runtime.Gosched()
-		c.lastYield = now
-	}
-}
-
 // nextFrame returns the next frame while no request runs.
 func (c *connection) nextFrame() incoming {
 	c.mu.Lock()
@@ -296,22 +282,29 @@ func (c *connection) nextFrame() incoming {
 	return f
 }
 
+// requestStarted lets watch begin within watchDelay. Setting a timer wakes another thread, so short
+// requests share one.
 func (c *connection) requestStarted(cancel context.CancelFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cancel = cancel
-	if c.timer == nil {
-		c.timer = time.AfterFunc(watchDelay, c.watch)
-	} else {
-		c.timer.Reset(watchDelay)
+	if !c.hasTimer {
+		c.hasTimer = true
+		time.AfterFunc(watchDelay, c.endTimer)
 	}
+}
+
+func (c *connection) endTimer() {
+	c.mu.Lock()
+	c.hasTimer = false
+	c.mu.Unlock()
+	c.watch()
 }
 
 func (c *connection) requestEnded() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cancel = nil
-	c.timer.Stop()
 }
 
 // watch reads frames while a request runs, cancels the request on demand, and receives checkpoints. It passes

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/base/sys/headroom"
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"
@@ -46,10 +47,10 @@ func NewPipes(keep int) (_ *Pipes, err error) {
 		}
 	}
 	l := &Link{}
-	if l.requests, err = newPipe(ours[0]); err != nil {
+	if l.requests, err = quietpipe.Open(ours[0]); err != nil {
 		return nil, err
 	}
-	if l.responses, err = newPipe(ours[1]); err != nil {
+	if l.responses, err = quietpipe.Open(ours[1]); err != nil {
 		return nil, err
 	}
 	l.reader = bufio.NewReaderSize(l.responses, frame.ReadAhead)
@@ -94,8 +95,8 @@ const (
 // Link carries the frames between the worker and a child. An exchange is a request with all frames up to its response.
 // One goroutine reads; any goroutine can call Write and Interrupt.
 type Link struct {
-	requests  *pipe
-	responses *pipe
+	requests  *quietpipe.Pipe
+	responses *quietpipe.Pipe
 	reader    *bufio.Reader // reads from responses
 	writeMu   sync.Mutex    // orders the frames
 
@@ -250,7 +251,11 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 
 // IsSilent reports whether the pipe from the child is open and empty. Any goroutine can call it.
 func (l *Link) IsSilent() (silent bool) {
-	err := l.responses.raw.Control(func(fd uintptr) {
+	raw, err := l.responses.SyscallConn()
+	if err != nil {
+		return false
+	}
+	err = raw.Control(func(fd uintptr) {
 		silent = allEmpty([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}})
 	})
 	return err == nil && silent

@@ -9,17 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readNow reads from a non-blocking descriptor. Like the functions below, it hides the
-// system call from the Go runtime. Otherwise a call after a short idle time wakes the
-// runtime's monitor thread, which then checks for blocked calls every 20 to 70 µs for some
-// milliseconds. In a worker with one namespace, this used a third of the processor time.
-func readNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(unix.SYS_READ, fd, b) }
-
-// writeNow writes to a non-blocking descriptor.
-func writeNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(unix.SYS_WRITE, fd, b) }
-
-func rawCall(call uintptr, fd int, b []byte) (int, syscall.Errno) {
-	n, _, errno := unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+// readNow reads from a non-blocking descriptor. Like allEmpty, it hides the system call from the Go
+// runtime; package quietpipe has the reason.
+func readNow(fd int, b []byte) (int, syscall.Errno) {
+	n, _, errno := unix.RawSyscall(unix.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
 	if errno != 0 {
 		return 0, errno
 	}

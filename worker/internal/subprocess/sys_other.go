@@ -11,12 +11,8 @@ import (
 )
 
 // readNow reads from a non-blocking descriptor.
-func readNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Read(fd, b)) }
-
-// writeNow writes to a non-blocking descriptor.
-func writeNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Write(fd, b)) }
-
-func rawCall(n int, err error) (int, syscall.Errno) {
+func readNow(fd int, b []byte) (int, syscall.Errno) {
+	n, err := syscall.Read(fd, b)
 	errno, _ := err.(syscall.Errno)
 	return max(n, 0), errno
 }

@@ -15,9 +15,6 @@ import (
 const (
 	// inputInterval is the minimum time between two frames that announce an input, so that fast inputs need none.
 	inputInterval = 5 * time.Millisecond
-	// yieldInterval is the time after which the goroutine that reads requests calls the Go scheduler. Otherwise the
-	// runtime's monitor thread takes away its processor in each read, and uses much processor time itself.
-	yieldInterval = 5 * time.Millisecond
 	// maxStackLines is the number of positions in the error for a panic.
 	maxStackLines = 10
 )
@@ -58,7 +55,6 @@ type server struct {
 	forOneCall  bool      // the worker prepares the folder again after this request
 	calls       int
 	allocations gcpace.AllocationCounter
-	lastYield   time.Time
 }
 
 func serveCalls() {
@@ -68,10 +64,6 @@ func serveCalls() {
 	s.allocations.Take()
 	worker.ready()
 	for {
-		if now := time.Now(); now.Sub(s.lastYield) > yieldInterval {
-			runtime.Gosched()
-			s.lastYield = now
-		}
 		s.answer(worker.nextRequest())
 	}
 }

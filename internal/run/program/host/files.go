@@ -26,7 +26,6 @@ type files struct {
 }
 
 func newFiles() files {
-	time.Sleep(time.Nanosecond) // the first timer opens the descriptors of the runtime's poller
 	f := files{initial: openFiles(), crowded: stampOfOpen(leakedDescriptor) != stamp{}, fragile: beforeInit.changed()}
 	beforeInit = nil
 	return f

@@ -28,7 +28,7 @@ func openFiles() (n int) {
 // stampOf does not follow a link.
 func stampOf(path string) stamp {
 	var s syscall.Stat_t
-	if syscall.Lstat(path, &s) != nil {
+	if !lstat(path, &s) {
 		return stamp{}
 	}
 	return newStamp(&s)
@@ -37,7 +37,7 @@ func stampOf(path string) stamp {
 // stampOfOpen returns zero for a closed descriptor.
 func stampOfOpen(fd int) stamp {
 	var s syscall.Stat_t
-	if syscall.Fstat(fd, &s) != nil {
+	if !fstat(fd, &s) {
 		return stamp{}
 	}
 	return newStamp(&s)

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
@@ -45,7 +46,7 @@ func init() {
 	_ = os.Unsetenv(protocol.Variable)
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
 	debug.SetMaxStack(setting.StackBytes)
-	worker = &connection{in: bufio.NewReaderSize(os.NewFile(protocol.RequestFD, "requests"), frame.ReadAhead), out: os.NewFile(protocol.ResponseFD, "responses")}
+	worker = &connection{in: bufio.NewReaderSize(quietpipe.NewReader(protocol.RequestFD), frame.ReadAhead), out: quietpipe.NewWriter(protocol.ResponseFD)}
 	if setting.Main {
 		worker.ready()
 		current.Store(&Task{Request: worker.nextRequest()})
@@ -88,7 +89,7 @@ type connection struct {
 	places round.Pipe
 
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
-	out          *os.File
+	out          *quietpipe.Writer
 	buf          []byte // has the frames that wait for the next one
 	lastProgress time.Time
 }

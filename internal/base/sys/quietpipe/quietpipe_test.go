@@ -1,4 +1,4 @@
-package subprocess
+package quietpipe
 
 import (
 	"bytes"
@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-func pipes(t *testing.T) (r, w *pipe) {
+func pipes(t *testing.T) (r, w *Pipe) {
 	t.Helper()
 	a, b, err := os.Pipe()
 	if err == nil {
-		r, err = newPipe(a)
+		r, err = Open(a)
 	}
 	if err == nil {
-		w, err = newPipe(b)
+		w, err = Open(b)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { CloseAll(a, b) })
+	t.Cleanup(func() { _, _ = a.Close(), b.Close() })
 	return r, w
 }
 

@@ -1,0 +1,81 @@
+package quietpipe
+
+import (
+	"os"
+	"syscall"
+	"unsafe"
+)
+
+// calls makes the system calls of a Pipe.
+type calls struct {
+	raw syscall.RawConn
+	try func(fd uintptr) (done bool) // is tryOnce; it is created once, to save allocations
+
+	// These fields describe the present call.
+	trap   uintptr
+	data   unsafe.Pointer
+	length int
+	count  int
+	errno  syscall.Errno
+
+	waited bool
+}
+
+func (p *Pipe) prepare() (err error) {
+	p.try = p.tryOnce
+	p.raw, err = p.SyscallConn()
+	return err
+}
+
+// inherit returns the pipe for a descriptor. If that is invalid, each use fails.
+func inherit(fd int) *Pipe {
+	_ = syscall.SetNonblock(fd, true)
+	p, _ := Open(os.NewFile(uintptr(fd), "pipe")) // only a nil file causes an error
+	return p
+}
+
+func (c *calls) read(b []byte) (int, error) {
+	return c.transfer(c.raw.Read, syscall.SYS_READ, unsafe.Pointer(unsafe.SliceData(b)), len(b))
+}
+
+func (c *calls) write(b []byte) (int, error) {
+	return c.transfer(c.raw.Write, syscall.SYS_WRITE, unsafe.Pointer(unsafe.SliceData(b)), len(b))
+}
+
+// transfer repeats a system call until it has transferred something or failed, or the deadline has passed.
+func (c *calls) transfer(when func(func(uintptr) bool) error, trap uintptr, data unsafe.Pointer, length int) (int, error) {
+	c.trap, c.data, c.length = trap, data, length
+	err := when(c.try)
+	c.data = nil
+	switch {
+	case err != nil:
+		return 0, err
+	case c.errno != 0:
+		return 0, c.errno
+	}
+	return c.count, nil
+}
+
+func (c *calls) tryOnce(fd uintptr) (done bool) {
+	for {
+		n, _, errno := syscall.RawSyscall(c.trap, fd, uintptr(c.data), uintptr(c.length))
+		c.count, c.errno = int(n), errno
+		if errno == syscall.EAGAIN {
+			c.waited = true
+			return false
+		}
+		if errno != syscall.EINTR {
+			return true
+		}
+	}
+}
+
+// hasWaited reports whether a transfer has had to wait since the last call.
+func (c *calls) hasWaited() bool {
+	waited := c.waited
+	c.waited = false
+	return waited
+}
+
+// wakeMonitor makes a system call that the runtime knows about.
+func wakeMonitor() { _, _, _ = syscall.Syscall(syscall.SYS_GETPID, 0, 0, 0) }
