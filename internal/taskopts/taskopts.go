@@ -207,3 +207,16 @@ func ChildID(parent string, n int) string {
 	}
 	return root + "/" + rest
 }
+
+// ChildPrefix describes the results of ChildID that have no hash. Up to the number count, each is the prefix and its number.
+func ChildPrefix(parent string) (prefix string, count int) {
+	const enoughDigits = 9
+	root, rest, _ := strings.Cut(parent, "/")
+	if rest != "" {
+		rest += "/"
+	}
+	for range min(maxDerivedBytes-len(rest), enoughDigits) {
+		count = 10*count + 9
+	}
+	return root + "/" + rest, count
+}

@@ -20,6 +20,8 @@
 //  3. It calls the method, finds the changes with a value.Tracker, and sends them as units or patches.
 //  4. The worker reports the changes and the declarations like those of a cell.
 //
+// A plain message needs no reply from the worker, as long as the process can predict that reply (post.go).
+//
 // A warm call skips steps 1 and 2. The invariant is that receiver.held has the items whose units the process has. The worker
 // compares items and not versions, so it does not matter who has changed the namespace, or whether the farm has refused a report.
 // After a method has returned an error, the process decodes its units again. Any other failure ends the process.

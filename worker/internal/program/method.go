@@ -125,6 +125,9 @@ func (c *exchange) beginCall() {
 	m.forbidden, m.changesField = "", false
 	c.recordRunning(true)
 	m.votesToStop = false
+	if !c.attempt.IsRead() {
+		c.request.Method.Posts = c.postsOf(c.request.Task)
+	}
 	c.request.Place = c.places.Shorten(c.attempt.Place())
 	if c.knowsObjects {
 		c.request.Method.Object = r.number
@@ -160,6 +163,8 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		w.Namespace = "" // a method has only its own
 		c.attempt.RecordWhole(w)
 		return r.Err()
+	case t == protocol.FramePost && c.request.Method.Posts.Count > 0:
+		return c.post(body)
 	case t == protocol.FrameSend:
 		id, err := c.send(body)
 		if err != nil {

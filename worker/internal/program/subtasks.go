@@ -102,25 +102,33 @@ func (x *execution) send(body []byte) (string, error) {
 	if len(r.Rest()) > 0 {
 		options = r.Bytes()
 	}
-	size := sizeOf(t.Encoded)
+	switch {
+	case count > namespace.DefaultMaxInputs:
+		err := &namespace.LimitError{What: "arguments of a message", Limit: namespace.DefaultMaxInputs, Got: int64(count)}
+		return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+	case outer.Done() != nil || r.Done() != nil || input != 0:
+		return "", frame.ErrInvalid
+	}
+	return x.acceptMessage(&t, options)
+}
+
+// acceptMessage is accept for a message. The options are as in addOptions.
+func (x *execution) acceptMessage(t *subtask.Task, options []byte) (string, error) {
+	s, size := &x.subtasks, sizeOf(t.Encoded)
 	s.argumentBytes += size
 	var err error
 	switch {
-	case count > namespace.DefaultMaxInputs:
-		err = &namespace.LimitError{What: "arguments of a message", Limit: namespace.DefaultMaxInputs, Got: int64(count)}
-	case outer.Done() != nil || r.Done() != nil || input != 0:
-		return "", frame.ErrInvalid
-	case t.Namespace == "" || t.Call == "" || !utf8.ValidString(t.Namespace+" "+t.Call):
+	case t.Namespace == "" || t.Call == "" || !utf8.ValidString(t.Namespace) || !utf8.ValidString(t.Call):
 		err = errors.New("a message needs the names of a namespace, and of a method or function")
 	case size > protocol.MaxArguments:
 		err = &namespace.LimitError{What: "bytes of a message", Limit: protocol.MaxArguments, Got: int64(size)}
 	case s.argumentBytes > maxMessageBytes:
 		err = &namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)}
 	default:
-		t.Inputs = make([]string, count)
+		t.Inputs = make([]string, len(t.Encoded))
 		var envelope protocol.Envelope
-		if err = addOptions(&t, &envelope, options); err == nil {
-			return x.accept(&t, envelope, 0)
+		if err = addOptions(t, &envelope, options); err == nil {
+			return x.accept(t, envelope, 0)
 		}
 	}
 	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})

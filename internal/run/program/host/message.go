@@ -40,12 +40,12 @@ func (t *Task) Send(l Letter) (string, error) {
 	if l.Reply != nil && !t.hasMethod(reply.name) {
 		return "", fmt.Errorf("a reply goes to its sender, but %s is not a method of the struct that has %s", reply.name, t.Call)
 	}
-	id, err := t.post(l.Namespace, call, l.Options, protocol.Envelope{Timer: l.Timer, Misfit: call.misfit})
+	id, err := t.sendCall(l.Namespace, call, l.Options, protocol.Envelope{Timer: l.Timer, Misfit: call.misfit})
 	if err != nil || l.Reply == nil {
 		return id, err
 	}
 	afterRequest := map[string]any{"After": []string{id}, "AfterWhen": "finished"}
-	_, err = t.post(t.Method.Namespace, reply, afterRequest, protocol.Envelope{IsReply: true})
+	_, err = t.sendCall(t.Method.Namespace, reply, afterRequest, protocol.Envelope{IsReply: true})
 	return id, err
 }
 
@@ -77,13 +77,18 @@ func (t *Task) maySend(isTied bool) error {
 	return nil
 }
 
-// post sends one FrameSend, and returns the ID of its task. The options can be nil.
-func (t *Task) post(namespace string, call encodedCall, options any, envelope protocol.Envelope) (string, error) {
+// sendCall sends one message, and returns the ID of its task. The options can be nil.
+func (t *Task) sendCall(namespace string, call encodedCall, options any, envelope protocol.Envelope) (string, error) {
 	if options != nil && !setting.ExactReplies {
 		return "", errors.New("this worker runs an older version of farm, whose messages have no options: upgrade it")
 	}
-	data := frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), call.name), call.arguments)
 	hasJSON := options != nil || envelope != protocol.Envelope{}
+	if !hasJSON {
+		if id, isPosted := t.tryPost(namespace, call); isPosted {
+			return id, nil
+		}
+	}
+	data := frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), call.name), call.arguments)
 	if hasJSON && setting.ExactReplies {
 		text, err := encodeWith(options, envelope)
 		if err != nil {

@@ -23,7 +23,8 @@ type Task struct {
 
 	// The connection's callMu guards these fields.
 	input     int  // index of the present input in the task
-	submitted bool // the call for this input has submitted a task
+	submitted bool // the call for this input has submitted a task, other than a post
+	posted    posted
 	removes   bool // the method has asked to remove its namespace
 	// abandon is set if the present call runs beside goroutines of earlier ones. It does not return.
 	abandon func()
@@ -90,11 +91,10 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 	}
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
+	if err := t.checkCaller(); err != nil {
+		return nil, err
+	}
 	switch {
-	case current.Load() != t:
-		return nil, errNoTask
-	case t.Method != nil && t.Method.Object != 0 && isTimer(): // it may belong to another namespace
-		return nil, errors.New("the function of a timer cannot act for a method of a deployment: send a message with a delay instead")
 	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
 		t.abandon()
 	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend, frameType == protocol.FrameCancelTimer:
@@ -103,6 +103,17 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 		return nil, errors.New("the code has submitted a task, which a later attempt would not repeat: submit after the last checkpoint")
 	}
 	return worker.call(frameType, func(b []byte) []byte { return wire.AppendBytes(wire.AppendUint(b, uint64(t.input)), data) })
+}
+
+// checkCaller returns an error unless the calling goroutine can act for the task. The caller must hold callMu.
+func (t *Task) checkCaller() error {
+	switch {
+	case current.Load() != t:
+		return errNoTask
+	case t.Method != nil && t.Method.Object != 0 && isTimer(): // it may belong to another namespace
+		return errors.New("the function of a timer cannot act for a method of a deployment: send a message with a delay instead")
+	}
+	return nil
 }
 
 // SaveCheckpoint stores v as the checkpoint of the present input. Without a worker, it only checks v.

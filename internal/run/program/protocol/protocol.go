@@ -65,6 +65,8 @@ const (
 	FrameCancelTimer = 17
 	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
 	FrameVote = 18
+	// FramePost has the namespace, the function and the arguments of a message. There is no reply. It needs Method.Posts.
+	FramePost = 19
 )
 
 // Events in FrameTemp.
@@ -192,7 +194,7 @@ func (r *Request) Append(b []byte) []byte {
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
-	return r.Method.appendDraft(r.Method.appendRead(b))
+	return r.Method.appendPosts(r.Method.appendDraft(r.Method.appendRead(b)))
 }
 
 // yieldMark begins Request.YieldAfter.
@@ -260,6 +262,9 @@ func ReadRequest(body []byte) (*Request, error) {
 		r.Method.Read = skipMark(in, readMark)
 		r.Method.Keep = skipMark(in, keepMark)
 		r.Method.Encode = skipMark(in, encodeMark)
+		if skipMark(in, postsMark) {
+			r.Method.Posts = readPosts(in)
+		}
 	}
 	return r, in.Err()
 }
