@@ -14,6 +14,8 @@ import (
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
 	"farm/internal/work/engines"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/namespace/live"
 	"farm/worker/internal/outcome"
@@ -49,7 +51,7 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers},
+		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers, OmitsJSON: e.omitsJSON},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			_, err := h.checkpoint(ctx, input, data)
 			return err
@@ -87,6 +89,11 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 func (e *liveEngine) keepsNumbers() bool {
 	req := e.current.request
 	return req == nil || !req.mayRenumber
+}
+
+func (e *liveEngine) omitsJSON() bool {
+	req := e.current.request
+	return req != nil && req.omitsJSON
 }
 
 func (e *liveEngine) reportWhole(w changes.Whole) {
@@ -232,6 +239,9 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		m, err := subtask.Request(x)
 		if req.defaultEngine != "" && engines.RunsCell(m) {
 			m.Work.DefaultEngine = req.defaultEngine
+		}
+		if req.omitsJSON && lacksJSON(m.Work) { // an earlier worker needs it to convert an argument
+			m.Needs = kinds.WithLevel(m.Needs, feature.ExactValues.Level())
 		}
 		var b []byte
 		if err == nil {

@@ -30,6 +30,11 @@ func argumentBytes(s *api.Submit) (size int) {
 	return size
 }
 
+// lacksJSON reports whether an argument of a message has only its encoded form.
+func lacksJSON(w *api.Work) bool {
+	return w.IsMessage && slices.ContainsFunc(w.Inputs, func(j []byte) bool { return len(j) == 0 })
+}
+
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit into a report.
 func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
 	return e.attachBeyond(in, subtasks, namespace.MaxSubmissionBytes)

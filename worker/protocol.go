@@ -99,6 +99,7 @@ type request struct {
 
 	mayPatch    bool // the worker has the large items of the namespace, see patches.go
 	mayRenumber bool // as in api.Assign
+	omitsJSON   bool // as in changes.Storing
 	mayKeep     bool // the changes can stay in the engine, see draft.go
 
 	receivers []string // as in api.Assign
@@ -208,6 +209,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
 	b = wire.AppendBool(wire.AppendBool(b, req.mayRenumber), req.mayKeep)
+	b = wire.AppendBool(b, req.omitsJSON)
 	b = frame.AppendStrings(b, req.receivers)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
@@ -238,7 +240,7 @@ func readRequest(body []byte) (*request, error) {
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
-	req.mayRenumber, req.mayKeep = r.Bool(), r.Bool()
+	req.mayRenumber, req.mayKeep, req.omitsJSON = r.Bool(), r.Bool(), r.Bool()
 	req.receivers = frame.ReadStrings(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)

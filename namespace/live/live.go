@@ -350,6 +350,9 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 		return ns.RunResult{}, err
 	}
 	t := &tx{live: l, inst: inst, run: r, keeps: keeps, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
+	if omitsJSON := l.opt.Storing.OmitsJSON; omitsJSON != nil {
+		t.submissions.omitsJSON = omitsJSON()
+	}
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
 	res.VotesToStop = t.submissions.votesToStop.Load()

@@ -19,25 +19,31 @@ import (
 // JSON of an argument travels too if methods write it, and for the workers of earlier releases if it is small. If the
 // messages of a task become large, they lose the JSON that their receivers can write themselves.
 
-// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a need.
-const maxTwiceBytes = ns.MaxSubmissionBytes / 2
+const (
+	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a need.
+	maxTwiceBytes = ns.MaxSubmissionBytes / 2
+	// maxPlainTwiceBytes replaces it for plain data with changes.Storing.OmitsJSON. Writing numbers as text takes a
+	// hundred times as long as encoding them.
+	maxPlainTwiceBytes = 256
+)
 
 // send is farm.Send.
 func (s *hostPackages) send(namespace, function string, args ...any) string {
 	if namespace == "" || function == "" {
 		panic("farm.Send: a message needs a namespace and a function")
 	}
+	sent := s.submissions.Load()
 	t, encoded := farm.Task{Namespace: namespace, Call: function}, make([][]byte, len(args))
 	for i, arg := range args {
 		var j []byte
 		var err error
-		encoded[i], j, err = encodeArgument(s.submissions.Load().withoutBoxes(arg), s.submissions.Load().lim.Value)
+		encoded[i], j, err = sent.encodeArgument(sent.withoutBoxes(arg))
 		if err != nil {
 			panic(fmt.Sprintf("farm.Send: argument %d: %v", i+1, err))
 		}
 		t.Inputs = append(t.Inputs, string(j))
 	}
-	return s.submissions.Load().submitWith("farm.Send", t, farm.Needs{}, farm.Options{}, encoded)
+	return sent.submitWith("farm.Send", t, farm.Needs{}, farm.Options{}, encoded)
 }
 
 // withoutBoxes returns an argument without the boxes that yaegi keeps in interfaces.
@@ -54,7 +60,8 @@ func (s *submissions) withoutBoxes(arg any) any {
 }
 
 // encodeArgument returns the two forms of an argument. The JSON can be empty.
-func encodeArgument(arg any, limit int) (encoded, j []byte, err error) {
+func (s *submissions) encodeArgument(arg any) (encoded, j []byte, err error) {
+	limit := s.lim.Value
 	encoded, err = value.FromGo(arg)
 	if _, refused := errors.AsType[*value.UnserializableError](err); refused { // perhaps only for a lock or an unexported function
 		encoded, err = value.Loose.Encode(reflect.ValueOf(arg))
@@ -69,7 +76,8 @@ func encodeArgument(arg any, limit int) (encoded, j []byte, err error) {
 		return nil, nil, &ns.LimitError{What: "encoded value", Limit: int64(limit), Got: int64(len(encoded))}
 	}
 	hasMethods := value.ReadsJSON(arg)
-	if !hasMethods && len(encoded) > maxTwiceBytes {
+	omitsPlain := s.omitsJSON && len(encoded) > maxPlainTwiceBytes && isPlainData(reflect.TypeOf(arg), 0)
+	if !hasMethods && (omitsPlain || len(encoded) > maxTwiceBytes) {
 		return encoded, nil, nil
 	}
 	if !hasMethods {
@@ -79,6 +87,30 @@ func encodeArgument(arg any, limit int) (encoded, j []byte, err error) {
 		j, _ = plainjson.Marshal(arg) // a value with a cycle has no JSON, and needs none
 	}
 	return encoded, j, nil
+}
+
+// isPlainData reports whether a receiver can certainly write the JSON of a type from its encoding. It cannot for some
+// types of the standard library, which all have unexported fields.
+func isPlainData(t reflect.Type, depth int) bool {
+	const maxDepth = 8 // a type can contain itself
+	if t == nil || depth > maxDepth {
+		return false
+	}
+	switch kind := t.Kind(); kind {
+	case reflect.Slice, reflect.Array:
+		return isPlainData(t.Elem(), depth+1)
+	case reflect.Map:
+		return isPlainData(t.Key(), depth+1) && isPlainData(t.Elem(), depth+1)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if !f.IsExported() || !isPlainData(f.Type, depth+1) {
+				return false
+			}
+		}
+		return true
+	default:
+		return kind <= reflect.Float64 || kind == reflect.String
+	}
 }
 
 // argumentBytes returns the size of the arguments of a message, and 0 for other tasks.

@@ -17,7 +17,8 @@ type submissions struct {
 	source    string // source of the running cell
 	sources   *subtask.Sources
 	lim       ns.Limits
-	waitState // how the code waits
+	omitsJSON bool // see changes.Storing
+	waitState      // how the code waits
 	checkpointLink
 	votesToStop atomic.Bool
 

@@ -15,6 +15,8 @@ type Storing struct {
 	Notes Notes
 	// KeepsNumbers, if set, reports whether the present run must number all objects like a complete encoding.
 	KeepsNumbers func() bool
+	// OmitsJSON, if set, reports whether the receivers of the present run's messages can do without the JSON of arguments.
+	OmitsJSON func() bool
 }
 
 // Settings of all trackers in the process. Only tests change them.
