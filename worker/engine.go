@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
+	"farm/internal/base/sys/gcpace"
 	"farm/internal/base/text"
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
@@ -42,17 +44,23 @@ type liveEngine struct {
 	programs map[string]*foldProgram
 
 	sources subtask.Sources // checks the subtasks of programs
+
+	// These fields serve answerAll.
+	nextLetter     func()
+	usedCheckpoint atomic.Bool
+	allocations    gcpace.AllocationCounter
 }
 
 // maxPrograms is the number of analysed programs after which a child discards all of them.
 const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
-	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}}
+	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextLetter: h.nextLetter}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers, OmitsJSON: e.omitsJSON},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
+			e.usedCheckpoint.Store(true)
 			_, err := h.checkpoint(ctx, input, data)
 			return err
 		},
@@ -81,7 +89,7 @@ func (e *liveEngine) update(d delta) error {
 
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request, e.current.whole = ctx, req, nil
-	resp := e.answer(ctx, req)
+	resp := e.answerAll(ctx, req)
 	resp.whole, resp.keeps = e.current.whole, e.namespace.HasDraft()
 	return resp
 }

@@ -26,7 +26,9 @@ func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, resta
 	switch {
 	case req.trial && req.yieldAfter == 0:
 		return min(timeout, batches.TrialTime), 0
-	case req.job == "" || req.message:
+	case req.message:
+		return timeout, len(req.further)
+	case req.job == "":
 		return timeout, 0
 	}
 	return timeout, len(req.inputs) - 1

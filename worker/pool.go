@@ -173,6 +173,7 @@ func (e *cellExecutor) serveRequests(c *child) {
 		a := cr.attempt
 		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
 		res := e.runAttempt(c, cr)
+		a.FurtherBegun = cr.request.furtherBegun(res)
 		a.Stdout, a.Stderr = p.output.End(res.death != nil)
 		a.Usage = e.inspect(c, cr, &res)
 		e.finish(c, cr, res)

@@ -180,7 +180,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	if err != nil {
 		return p.lackMemory(err, false)
 	}
-	req.place = p.places.Shorten(req.place)
+	req.place, req.announced = p.places.Shorten(req.place), 0
 	b, err = frame.End(req.append(b))
 	if err != nil {
 		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
@@ -203,7 +203,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	}()
 	asked := false
 	for {
-		resp, err := p.awaitResponse(progress)
+		resp, err := p.awaitResponse(req, progress)
 		switch {
 		case err == nil:
 			p.meter.Allocated(resp.allocated)
@@ -229,7 +229,7 @@ func (p *process) requestStop() {
 }
 
 // awaitResponse reads frames up to the response.
-func (p *process) awaitResponse(progress func(body []byte) error) (*response, error) {
+func (p *process) awaitResponse(req *request, progress func(body []byte) error) (*response, error) {
 	for {
 		t, body, reserved, err := p.link.Read(p.maxResponse, p.responseMemory)
 		if err != nil {
@@ -247,6 +247,10 @@ func (p *process) awaitResponse(progress func(body []byte) error) (*response, er
 		switch t {
 		case frameNextInput:
 			p.link.NextInput()
+		case frameNextLetter:
+			if err := p.beginLetter(req); err != nil {
+				return nil, err
+			}
 		case frameCheckpoint:
 			if err := p.checkpoints.Add(p.link, frameCheckpointReply, body); err != nil {
 				return nil, err

@@ -37,9 +37,10 @@ const (
 	frameReady      = 1
 	frameResponse   = 2
 	frameProgress   = 3
-	frameNextInput  = 7 // the function is called with another input, see inputs.go
-	frameCheckpoint = 8 // see checkpoint.go
-	framePhase      = 9 // see memory.go
+	frameNextInput  = 7  // the function is called with another input, see inputs.go
+	frameCheckpoint = 8  // see checkpoint.go
+	framePhase      = 9  // see memory.go
+	frameNextLetter = 10 // see letters.go
 )
 
 // delta is an encodable delta.
@@ -144,6 +145,9 @@ type request struct {
 
 	yieldAfter time.Duration // see package batches
 
+	further   []letter // see letters.go
+	announced int      // how many of them the child has announced; not sent
+
 	set   string // name of the variable to set to value, instead of running source
 	value []byte
 }
@@ -210,7 +214,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
 	b = wire.AppendBool(wire.AppendBool(b, req.mayRenumber), req.mayKeep)
 	b = wire.AppendBool(b, req.omitsJSON)
-	b = frame.AppendStrings(b, req.receivers)
+	b = appendLetters(frame.AppendStrings(b, req.receivers), req.further)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
@@ -241,7 +245,7 @@ func readRequest(body []byte) (*request, error) {
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
 	req.mayRenumber, req.mayKeep, req.omitsJSON = r.Bool(), r.Bool(), r.Bool()
-	req.receivers = frame.ReadStrings(r)
+	req.receivers, req.further = frame.ReadStrings(r), readLetters(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
 	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)
@@ -274,6 +278,7 @@ type response struct {
 	imported     map[string]namespace.Delta // changes of imported namespaces
 	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
 	votesToStop  bool
+	skipsLast    bool // the last announced letter has not begun, because it lacks something
 
 	patched       map[string]*attempts.LargeItem // results of the patches; not sent
 	reservedBytes int64                          // bytes of the worker's responseMemory that the response uses; not sent
@@ -296,7 +301,7 @@ func (resp *response) append(b []byte) []byte {
 		b = frame.AppendBlobs(appendInputErrors(b, resp.results.Failed), resp.results.JSON)
 		return wire.AppendString(frame.AppendBlobs(appendInputErrors(b, resp.results.Missing), resp.results.Encoded), resp.results.Type)
 	}
-	b = wire.AppendBool(b, resp.votesToStop)
+	b = wire.AppendBool(wire.AppendBool(b, resp.votesToStop), resp.skipsLast)
 	b = wire.AppendBytes(b, resp.value)
 	b = wire.AppendString(b, resp.valueType)
 	b = frame.AppendBlobs(b, resp.results.JSON)
@@ -343,7 +348,7 @@ func readResponse(body []byte) (*response, error) {
 		resp.results.Failed, resp.results.JSON = readInputErrors(r), frame.ReadBlobs(r)
 		resp.results.Missing, resp.results.Encoded, resp.results.Type = readInputErrors(r), frame.ReadBlobs(r), r.String()
 	} else {
-		resp.votesToStop = r.Bool()
+		resp.votesToStop, resp.skipsLast = r.Bool(), r.Bool()
 		resp.value, resp.valueType, resp.results.JSON, resp.submitted = r.Bytes(), r.String(), frame.ReadBlobs(r), frame.ReadBlobs(r)
 		resp.valueMissing, resp.valueShown, resp.results.Missing = r.String(), r.Bytes(), readInputErrors(r)
 		resp.results.Encoded, resp.results.Type, resp.delta = frame.ReadBlobs(r), r.String(), readDelta(r)

@@ -222,7 +222,7 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 	if f := e.Stored.FillResults(o, &resp.results); f != nil {
 		return f
 	}
-	subtasks, f := decodeSubtasks(resp.submitted)
+	subtasks, f := decodeSubtasks(resp.submitted, 1+a.FurtherBegun)
 	if f != nil {
 		return f
 	}
@@ -255,11 +255,11 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 // child that keeps the limits of package namespace stays below it.
 const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
-// decodeSubtasks returns the tasks that a cell has submitted. It checks the limits again, because
+// decodeSubtasks returns the tasks that so many cells have submitted. It checks the limits again, because
 // the worker does not trust the child.
-func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failure) {
+func decodeSubtasks(submits [][]byte, cells int) (subtasks []*api.Submit, f *outcome.Failure) {
 	size := 0
-	for _, b := range submits[:min(len(submits), taskopts.MaxMessages)] {
+	for _, b := range submits[:min(len(submits), cells*taskopts.MaxMessages)] {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
 			return nil, &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
@@ -267,7 +267,7 @@ func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failur
 		subtasks = append(subtasks, s)
 		size += len(b) - argumentBytes(s)
 	}
-	if len(submits) > taskopts.MaxMessages || size > maxSubmits {
+	if len(submits) > cells*taskopts.MaxMessages || size > cells*maxSubmits {
 		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, taskopts.MaxMessages, maxSubmits)}
 	}
 	return subtasks, nil

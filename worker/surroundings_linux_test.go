@@ -29,7 +29,7 @@ func TestKillForMemoryHasTheCauseMemory(t *testing.T) {
 		if err := p.cmd.Process.Signal(syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		_, err = p.awaitResponse(nil)
+		_, err = p.awaitResponse(&request{}, nil)
 		if got := p.connectionLost(err).Describe(cellSubject, limits.MemoryBytes, limits.StackBytes); got.Kind != want {
 			t.Errorf("%+v, want %s", got, want)
 		}

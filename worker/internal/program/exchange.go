@@ -110,6 +110,9 @@ func (c *exchange) converse() (spent bool, err error) {
 	} else if c.request.Job != "" { // each input of a job has its own timeout
 		restarts = len(c.request.Inputs) - 1
 	}
+	if c.method != nil {
+		restarts = max(restarts, len(c.request.Method.Further))
+	}
 	if c.link.Begin(limit, restarts) != subprocess.NotInterrupted {
 		return true, os.ErrDeadlineExceeded
 	}
@@ -193,6 +196,7 @@ func (c *exchange) awaitReady() error {
 	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
 	c.canYield = len(r.Rest()) > 0 && r.Bool()
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
+	c.knowsLetters = len(r.Rest()) > 0 && r.Bool()
 	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {

@@ -45,21 +45,22 @@ type process struct {
 	output  *subprocess.Output
 	meter   *subprocess.Meter
 
-	ready       bool              // it has sent its first frame
-	canYield    bool              // its runtime knows Request.YieldAfter
-	canKeep     bool              // its runtime knows Method.Keep
-	keeps       bool              // its fields have changes that it has not encoded, see draft.go
-	death       *subprocess.Death // nil while it lives
-	killed      bool              // a signal that the worker has not sent has ended it
-	killsBefore uint64            // result of confine.MemoryKills at its start
-	cpu         time.Duration     // its processor time up to which attempts have reported it
-	tidy        bool              // it claims that its folder needs no preparation for a task without input files
-	lingering   bool              // as in its last response
-	hidesTemp   bool              // it claims that TMPDIR lacks files of earlier calls
-	grown       bool              // its calls have left it with much memory
-	hasContext  bool              // it claims that its present call has a context
-	requests    uint64            // number of the last one
-	buf         []byte            // for requests
+	ready        bool              // it has sent its first frame
+	canYield     bool              // its runtime knows Request.YieldAfter
+	canKeep      bool              // its runtime knows Method.Keep
+	knowsLetters bool              // its runtime knows Method.Further
+	keeps        bool              // its fields have changes that it has not encoded, see draft.go
+	death        *subprocess.Death // nil while it lives
+	killed       bool              // a signal that the worker has not sent has ended it
+	killsBefore  uint64            // result of confine.MemoryKills at its start
+	cpu          time.Duration     // its processor time up to which attempts have reported it
+	tidy         bool              // it claims that its folder needs no preparation for a task without input files
+	lingering    bool              // as in its last response
+	hidesTemp    bool              // it claims that TMPDIR lacks files of earlier calls
+	grown        bool              // its calls have left it with much memory
+	hasContext   bool              // it claims that its present call has a context
+	requests     uint64            // number of the last one
+	buf          []byte            // for requests
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
 	fileBytes   int64                 // as in Config

@@ -47,6 +47,18 @@ type subtasks struct {
 	argumentBytes int           // of the messages
 	checking      time.Duration // that the checks of their source have taken
 	ties
+
+	// After a further letter has begun, the fields above count only for that letter.
+	letter  string        // its task; empty before
+	earlier []*api.Submit // of the letters before it
+}
+
+// all returns the subtasks of all letters.
+func (s *subtasks) all() []*api.Submit {
+	if len(s.earlier) == 0 {
+		return s.list
+	}
+	return append(s.earlier, s.list...)
 }
 
 // fromOthersThan reports whether an input that has not failed has submitted a task.
@@ -167,7 +179,7 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 	s := &x.subtasks
 	var request *api.Submit
 	var total int
-	submitter := subtask.Submitter{ID: x.attempt.Task, Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
+	submitter := subtask.Submitter{ID: cmp.Or(s.letter, x.attempt.Task), Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
 		Base: x.attempt.Assign.SubtaskBase, Submitted: len(s.list), CheckSource: x.checkSource}
 	submitter.SizeWith = func(next *namespace.Submission) (_ int, err error) {
 		request, err = subtask.Request(next)

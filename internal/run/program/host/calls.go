@@ -83,7 +83,7 @@ func (s *server) answer(req *protocol.Request) {
 			current.Store(nil)
 			worker.callMu.Unlock()
 		}
-		resp.Allocated = s.allocations.Take()
+		resp.Allocated += s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()
 	if req.Method != nil && answerMethod != nil {

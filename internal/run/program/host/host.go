@@ -105,9 +105,9 @@ func lost(err error) {
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		const canYield, canKeep = true, true
+		const canYield, canKeep, knowsLetters = true, true, true
 		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
-		return wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
+		return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, canYield), canKeep), knowsLetters)
 	})
 }
 

@@ -62,23 +62,15 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		resp.Refusal = clip(err.Error())
 		return
 	}
-	if c.values == 0 {
-		resp.Type = protocol.NoValue
-	}
 	object := s.objects.last
 	object.Tracker.KeepsNumbers = !req.Method.MayRenumber
 	object.gauge.BeforeRunning()
-	task := &Task{Request: req}
-	current.Store(task)
-	var r protocol.Result
-	misfit := c.setMethodArgs(req)
-	if misfit != nil {
-		r.Error = clip(fmt.Sprintf("the arguments do not fit %s: %v", req.Call, misfit))
-	} else {
-		r = c.invoke()
+	last := s.deliverAll(req, resp, c)
+	task, r, quiet := last.task, last.result, last.isQuiet
+	if last.caller.values == 0 {
+		resp.Type = protocol.NoValue
 	}
-	resp.Answer = req.Method.Answers() && (misfit != nil || c.returnedError)
-	quiet := s.goroutines.awaitEnd()
+	resp.Answer = req.Method.Answers() && last.isAnswer
 	resp.Lingering = req.Method.Object != 0 && !quiet
 	hasWritten := req.Method.Read && quiet && object.reportChanges()
 	switch {
@@ -127,7 +119,7 @@ func (s *state) encodeKept(req *protocol.Request) protocol.Result {
 func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	method := reflect.ValueOf(methods[req.Call])
 	if !method.IsValid() {
-		return nil, fmt.Errorf("%.100s is not a method of the program: call an exported method of a struct without type parameters", req.Call)
+		return nil, notAMethod(req.Call)
 	}
 	if s.objects == nil {
 		s.objects = newObjects()
@@ -136,7 +128,26 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if c, err = callerOf(method, []reflect.Value{object.Pointer}, req); err != nil {
+	if c, err = object.callerFor(method, req); err != nil {
+		return nil, err
+	}
+	if err := object.load(req.Method); err != nil {
+		return nil, err
+	}
+	return c, object.prepareComparison(req.Method.Read)
+}
+
+func notAMethod(call string) error {
+	return fmt.Errorf("%.100s is not a method of the program: call an exported method of a struct without type parameters", call)
+}
+
+// callerFor returns the caller of a method of the receiver.
+func (s *state) callerFor(method reflect.Value, req *protocol.Request) (*caller, error) {
+	if !method.IsValid() {
+		return nil, notAMethod(req.Call)
+	}
+	c, err := callerOf(method, []reflect.Value{s.Pointer}, req)
+	if err != nil {
 		return nil, err
 	}
 	if c.values > 1 {
@@ -148,10 +159,7 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	} else if req.Method.Object != 0 {
 		c.encodeResult = c.encodeAndWarn
 	}
-	if err := object.load(req.Method); err != nil {
-		return nil, err
-	}
-	return c, object.prepareComparison(req.Method.Read)
+	return c, nil
 }
 
 // isQuiet reports whether all other goroutines belong to Go or to this package.

@@ -69,9 +69,12 @@ func newTempFolders() tempFolders {
 	return tempFolders{temp: watchFolder(temp, anyName), home: watchFolder(userHome, isNoCache)}
 }
 
-// needNewProcess reports whether a call has left files that the next call must not find. It then tells the worker.
+// hasNews reports whether a call has left files that the next call must not find.
+func (t *tempFolders) hasNews() bool { return !onlyComputes && (t.temp.hasNews() || t.home.hasNews()) }
+
+// needNewProcess is hasNews, and tells the worker about such files.
 func (t *tempFolders) needNewProcess() bool {
-	hasFiles := !onlyComputes && (t.temp.hasNews() || t.home.hasNews())
+	hasFiles := t.hasNews()
 	if hasFiles && setting.ReadsTemp {
 		worker.send(protocol.FrameTemp, func(b []byte) []byte { return append(b, protocol.TempEndsProcess) })
 	}

@@ -42,7 +42,8 @@ type Method struct {
 	// next request that lacks Keep sends them. Encode does only that, and calls no method. Encode needs Current.
 	Keep, Encode bool
 
-	Posts Posts
+	Posts   Posts
+	Further []Letter // they need Exact
 
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool

@@ -19,8 +19,8 @@ import (
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
-// then another true if it knows Method.Object, a third if it knows Request.YieldAfter, and a fourth if it
-// knows Method.Keep and Method.Encode.
+// then another true if it knows Method.Object, a third if it knows Request.YieldAfter, a fourth if it
+// knows Method.Keep and Method.Encode, and a fifth if it knows Method.Further.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -67,6 +67,8 @@ const (
 	FrameVote = 18
 	// FramePost has the namespace, the function and the arguments of a message. There is no reply. It needs Method.Posts.
 	FramePost = 19
+	// FrameNextLetter says that the next one of Method.Further begins. There is no reply.
+	FrameNextLetter = 20
 )
 
 // Events in FrameTemp.
@@ -194,7 +196,8 @@ func (r *Request) Append(b []byte) []byte {
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
-	return r.Method.appendPosts(r.Method.appendDraft(r.Method.appendRead(b)))
+	b = r.Method.appendDraft(r.Method.appendRead(b))
+	return r.Method.appendFurther(r.Method.appendPosts(b))
 }
 
 // yieldMark begins Request.YieldAfter.
@@ -265,6 +268,7 @@ func ReadRequest(body []byte) (*Request, error) {
 		if skipMark(in, postsMark) {
 			r.Method.Posts = readPosts(in)
 		}
+		r.Method.readFurther(in)
 	}
 	return r, in.Err()
 }

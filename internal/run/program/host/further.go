@@ -1,0 +1,87 @@
+package host
+
+import (
+	"reflect"
+	"time"
+
+	"farm/internal/run/program/protocol"
+)
+
+// This file delivers the further letters of a request, see protocol.Letter.
+
+// delivery is a call of a method that has returned.
+type delivery struct {
+	task     *Task
+	caller   *caller
+	result   protocol.Result
+	isAnswer bool // its error is for its caller
+	isQuiet  bool // its goroutines have ended
+}
+
+// deliver makes the call of a task, which must be the current one.
+func (s *server) deliver(task *Task, c *caller) delivery {
+	d := delivery{task: task, caller: c}
+	misfit := c.setMethodArgs(task.Request)
+	if misfit != nil {
+		d.result.Error = clip("the arguments do not fit " + task.Call + ": " + misfit.Error())
+	} else {
+		d.result = c.invoke()
+	}
+	d.isAnswer = misfit != nil || c.returnedError
+	d.isQuiet = s.goroutines.awaitEnd()
+	return d
+}
+
+// deliverAll makes the call of a request and those of its first further letters. It returns the last one.
+func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
+	began, task := time.Now(), &Task{Request: req}
+	current.Store(task)
+	last := s.deliver(task, first)
+	for i := range req.Method.Further {
+		resp.Allocated += s.allocations.Take()
+		hasRoom := time.Since(began) < protocol.LettersTime && resp.Allocated < protocol.LettersAllocated
+		if !hasRoom || !s.hasLeftNothing(last) {
+			break
+		}
+		next := requestOf(req, &req.Method.Further[i])
+		c, err := s.objects.last.callerFor(reflect.ValueOf(methods[next.Call]), next)
+		if err != nil { // the next request gets that refusal
+			break
+		}
+		if task = beginLetter(last.task, next); task == nil {
+			break
+		}
+		last = s.deliver(task, c)
+	}
+	return last
+}
+
+// hasLeftNothing reports whether the next call would find the process as after a response.
+func (s *server) hasLeftNothing(d delivery) bool {
+	if d.result.Error != "" || !d.isQuiet || s.goroutines.leak() {
+		return false
+	}
+	return onlyComputes || !(s.folders.changed() || s.temp.hasNews() || s.files.leak())
+}
+
+// requestOf returns the request that a letter would have as the first one.
+func requestOf(first *protocol.Request, l *protocol.Letter) *protocol.Request {
+	req, method := *first, *first.Method
+	req.Task, req.Call, req.Method = l.Task, l.Call, &method
+	method.Arguments, method.Posts = l.Arguments, l.Posts
+	return &req
+}
+
+// beginLetter makes a letter the current task, and tells the worker. That frame leaves at once, because the letter can end
+// the process. beginLetter returns nil if the task before has done something that the worker must judge first.
+func beginLetter(before *Task, req *protocol.Request) *Task {
+	worker.callMu.Lock()
+	defer worker.callMu.Unlock()
+	if before.submitted || before.removes {
+		return nil
+	}
+	task := &Task{Request: req}
+	current.Store(task)
+	worker.send(protocol.FrameNextLetter, emptyBody)
+	return task
+}
