@@ -264,7 +264,7 @@ type incoming struct {
 }
 
 func (c *connection) read() incoming {
-	t, body, err := frame.Read(c.in, frame.MaxBytes)
+	t, body, err := frame.ReadTrusted(c.in, nil)
 	return incoming{t, body, err}
 }
 

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -250,6 +251,9 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		}
 		if req.omitsJSON && lacksJSON(m.Work) { // an earlier worker needs it to convert an argument
 			m.Needs = kinds.WithLevel(m.Needs, feature.ExactValues.Level())
+		}
+		if i > 0 && slices.EqualFunc(x.Encoded, res.Submissions[i-1].Encoded, bytes.Equal) {
+			m.Work.Encoded = nil // see repeatsArguments
 		}
 		var b []byte
 		if err == nil {

@@ -30,11 +30,11 @@ func largeItems(items map[string][]byte) (large map[string][]byte) {
 }
 
 // writeRequest sends large items and then the frame of their request. It returns the number of written bytes.
-func (p *process) writeRequest(large map[string]*attempts.LargeItem, request []byte) (written int, err error) {
-	write := func(b []byte) {
+func (p *process) writeRequest(large map[string]*attempts.LargeItem, request [][]byte) (written int, err error) {
+	write := func(parts ...[]byte) {
 		if err == nil {
 			var n int
-			n, err = p.link.Write(b)
+			n, err = p.link.WriteAll(parts)
 			written += n
 		}
 	}
@@ -46,7 +46,7 @@ func (p *process) writeRequest(large map[string]*attempts.LargeItem, request []b
 			write(c.Bytes)
 		}
 	}
-	write(request)
+	write(request...)
 	return written, err
 }
 

@@ -34,11 +34,11 @@ func listLetters(a *runner.Attempt) []letter {
 	return letters
 }
 
-func appendLetters(b []byte, letters []letter) []byte {
+func appendLetters(b []byte, letters []letter, g *frame.Gather) []byte {
 	b = wire.AppendUint(b, uint64(len(letters)))
 	for _, l := range letters {
 		b = wire.AppendString(wire.AppendString(b, l.task), l.call)
-		b = frame.AppendBlobs(frame.AppendBlobs(b, l.inputs), l.encoded)
+		b = g.AppendBlobs(frame.AppendBlobs(b, l.inputs), l.encoded)
 	}
 	return b
 }

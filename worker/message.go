@@ -23,7 +23,10 @@ import (
 // argumentBytes returns the size of the arguments of a message, and 0 for other tasks.
 func argumentBytes(s *api.Submit) (size int) {
 	if s.Work.IsMessage {
-		for _, b := range slices.Concat(s.Work.Inputs, s.Work.Encoded) {
+		for _, b := range s.Work.Inputs {
+			size += len(b)
+		}
+		for _, b := range s.Work.Encoded {
 			size += len(b)
 		}
 	}
@@ -33,6 +36,15 @@ func argumentBytes(s *api.Submit) (size int) {
 // lacksJSON reports whether an argument of a message has only its encoded form.
 func lacksJSON(w *api.Work) bool {
 	return w.IsMessage && slices.ContainsFunc(w.Inputs, func(j []byte) bool { return len(j) == 0 })
+}
+
+// maxMessageBytes is the greatest size of the arguments of all messages of a cell, as in package live.
+const maxMessageBytes = 256 << 20
+
+// repeatsArguments reports whether a message in a child's response has the encoded arguments of the subtask
+// before it. So a broadcast crosses the pipe once, and its messages share that memory.
+func repeatsArguments(w *api.Work) bool {
+	return w.IsMessage && len(w.Inputs) > 0 && len(w.Encoded) == 0
 }
 
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit into a report.

@@ -47,6 +47,7 @@ type process struct {
 	denied         []string        // confinement measures that the system denied, as "name: reason"
 	killsBefore    uint64          // result of memoryKills at the start
 	buf            []byte
+	gather         frame.Gather
 	checkpoints    subprocess.Relay
 	enterPhase     func(body []byte) error // answers framePhase
 }
@@ -181,7 +182,9 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		return p.lackMemory(err, false)
 	}
 	req.place, req.announced = p.places.Shorten(req.place), 0
-	b, err = frame.End(req.append(b))
+	defer p.gather.Reset()
+	b = req.append(b, &p.gather)
+	parts, err := p.gather.End(b, 0)
 	if err != nil {
 		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
 	}
@@ -193,7 +196,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		return result{interruption: r}
 	}
 	req.place = p.places.Pass(req.place)
-	if n, err := p.writeRequest(req.large, b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if n, err := p.writeRequest(req.large, parts); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}
 	defer func() {

@@ -154,7 +154,7 @@ type request struct {
 
 // valueBytes returns the size of the values in the frame of the request.
 func (req *request) valueBytes() int {
-	n := len(req.value) + subprocess.BlobBytes(req.inputs...) + subprocess.BlobBytes(req.encoded...)
+	n := len(req.value) + subprocess.BlobBytes(req.inputs...) + frame.CopiedBytes(req.encoded)
 	return n + req.smallItemBytes() + itemBytes(req.files) + itemBytes(req.results)
 }
 
@@ -178,7 +178,7 @@ func (req *request) itemBytes() int64 {
 
 func itemBytes(items map[string][]byte) int { return namespace.Delta{Put: items}.Size() }
 
-func (req *request) append(b []byte) []byte {
+func (req *request) append(b []byte, g *frame.Gather) []byte {
 	b = append(b, byte(req.kind), byte(req.mode))
 	switch {
 	case req.mode == loadAll, req.kind == bindFields:
@@ -209,12 +209,12 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
 	b = wire.AppendBool(b, req.fit)
 	b = wire.AppendInt(b, int64(req.yieldAfter))
-	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
+	b = wire.AppendString(g.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
 	b = wire.AppendBool(wire.AppendBool(b, req.mayRenumber), req.mayKeep)
 	b = wire.AppendBool(b, req.omitsJSON)
-	b = appendLetters(frame.AppendStrings(b, req.receivers), req.further)
+	b = appendLetters(frame.AppendStrings(b, req.receivers), req.further, g)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)

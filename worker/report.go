@@ -258,14 +258,21 @@ const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 // decodeSubtasks returns the tasks that so many cells have submitted. It checks the limits again, because
 // the worker does not trust the child.
 func decodeSubtasks(submits [][]byte, cells int) (subtasks []*api.Submit, f *outcome.Failure) {
-	size := 0
-	for _, b := range submits[:min(len(submits), cells*taskopts.MaxMessages)] {
+	size, arguments := 0, 0
+	for i, b := range submits[:min(len(submits), cells*taskopts.MaxMessages)] {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
 			return nil, &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
 		}
 		subtasks = append(subtasks, s)
 		size += len(b) - argumentBytes(s)
+		if i > 0 && repeatsArguments(s.Work) {
+			s.Work.Encoded = subtasks[i-1].Work.Encoded
+		}
+		arguments += argumentBytes(s)
+	}
+	if arguments > cells*maxMessageBytes {
+		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the messages of the cell have %d bytes; the limit is %d", arguments, maxMessageBytes)}
 	}
 	if len(submits) > cells*taskopts.MaxMessages || size > cells*maxSubmits {
 		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, taskopts.MaxMessages, maxSubmits)}

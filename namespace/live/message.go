@@ -10,6 +10,7 @@ import (
 
 	"farm/engine/cell"
 	"farm/internal/base/text/plainjson"
+	"farm/internal/program/numbers"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 	"farm/namespace/value"
@@ -37,7 +38,7 @@ func (s *hostPackages) send(namespace, function string, args ...any) string {
 	for i, arg := range args {
 		var j []byte
 		var err error
-		encoded[i], j, err = sent.encodeArgument(sent.withoutBoxes(arg))
+		encoded[i], j, err = sent.encodeOnce(sent.withoutBoxes(arg))
 		if err != nil {
 			panic(fmt.Sprintf("farm.Send: argument %d: %v", i+1, err))
 		}
@@ -57,6 +58,24 @@ func (s *submissions) withoutBoxes(arg any) any {
 	opener := boxOpener{followsNested: true}
 	opener.replace = func(b box, depth int) any { return opener.opened(b.value, depth+1) }
 	return opener.opened(arg, 0)
+}
+
+// sentNumbers is a large slice of numbers in its two forms.
+type sentNumbers struct {
+	numbers.Encoding
+	json []byte
+}
+
+// encodeOnce is encodeArgument. The messages of a broadcast of numbers share its results.
+func (s *submissions) encodeOnce(arg any) (encoded, j []byte, err error) {
+	if last := s.lastNumbers.Load(); last != nil && last.Is(arg) {
+		return last.Bytes, last.json, nil
+	}
+	encoded, j, err = s.encodeArgument(arg)
+	if err == nil && numbers.Memory(arg) != nil {
+		s.lastNumbers.Store(&sentNumbers{numbers.EncodingOf(arg, encoded), j})
+	}
+	return encoded, j, err
 }
 
 // encodeArgument returns the two forms of an argument. The JSON can be empty.
@@ -127,14 +146,12 @@ func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
 	if s.bytes+next.Size() > ns.MaxSubmissionBytes {
 		dropSecondForm(next)
 		for i := min(s.shortened, len(s.list)); i < len(s.list); i++ {
-			s.bytes -= dropSecondForm(&s.list[i])
+			removed := dropSecondForm(&s.list[i])
+			s.bytes, s.arguments = s.bytes-removed, s.arguments-removed
 		}
 		s.shortened = len(s.list)
 	}
-	arguments := argumentBytes(next)
-	for i := range s.list {
-		arguments += argumentBytes(&s.list[i])
-	}
+	arguments := s.arguments + argumentBytes(next)
 	if arguments > s.lim.Delta {
 		return 0, &ns.LimitError{What: "bytes of the messages of a task", Limit: int64(s.lim.Delta), Got: int64(arguments)}
 	}

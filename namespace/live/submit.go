@@ -21,11 +21,13 @@ type submissions struct {
 	waitState      // how the code waits
 	checkpointLink
 	votesToStop atomic.Bool
+	lastNumbers atomic.Pointer[sentNumbers]
 
 	mu        sync.Mutex // guards the following fields and sources
 	closed    bool
 	list      []ns.Submission
 	bytes     int
+	arguments int             // the part of bytes that the arguments of messages have
 	shortened int             // number of tasks in list that dropSecondForm has seen
 	err       *ns.SubmitError // the first error; the run fails with it
 }
@@ -65,6 +67,7 @@ func (s *submissions) add(t farm.Task, n farm.Needs, o farm.Options, encoded [][
 		return "", err
 	}
 	s.list, s.bytes = append(s.list, x), s.bytes+x.Size()
+	s.arguments += argumentBytes(&x)
 	return x.ID, nil
 }
 
@@ -99,6 +102,7 @@ func (s *submissions) truncate(mark int) {
 	defer s.mu.Unlock()
 	for i := range s.list[mark:] {
 		s.bytes -= s.list[mark+i].Size()
+		s.arguments -= argumentBytes(&s.list[mark+i])
 	}
 	s.list = s.list[:mark]
 }
@@ -108,6 +112,7 @@ func (s *submissions) close() []ns.Submission {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
+	s.lastNumbers.Store(nil)
 	return s.list
 }
 

@@ -18,7 +18,7 @@ import (
 
 // The tests of this file let all versions of a type read and write the same state, in a random order. The model of a value is
 // the set of its numbers that are not zero, by the names of their fields.
-type numbers map[string]string
+type numberSet map[string]string
 
 // numbersOfKind has the numbers that each kind holds exactly.
 var numbersOfKind = map[reflect.Kind][]string{
@@ -55,8 +55,8 @@ func eachNumber(v reflect.Value, create bool, visit func(name string, isRemoved 
 }
 
 // fillNumbers sets some numbers of a value, and returns them.
-func fillNumbers(rnd *rand.Rand, v reflect.Value) numbers {
-	all := numbers{}
+func fillNumbers(rnd *rand.Rand, v reflect.Value) numberSet {
+	all := numberSet{}
 	eachNumber(v, true, func(name string, isRemoved bool, x reflect.Value) {
 		if list := numbersOfKind[x.Kind()]; !isRemoved && rnd.IntN(2) == 0 {
 			all[name] = list[rnd.IntN(len(list))]
@@ -66,8 +66,8 @@ func fillNumbers(rnd *rand.Rand, v reflect.Value) numbers {
 	return all
 }
 
-func numbersIn(v reflect.Value) numbers {
-	all := numbers{}
+func numbersIn(v reflect.Value) numberSet {
+	all := numberSet{}
 	eachNumber(v, false, func(name string, _ bool, x reflect.Value) {
 		if !x.IsZero() {
 			all[name] = fmt.Sprint(x)
@@ -77,8 +77,8 @@ func numbersIn(v reflect.Value) numbers {
 }
 
 // readBy returns the numbers that a version reads, and reports whether it can hold all that its source does not discard.
-func (stored numbers) readBy(version reflect.Type) (read numbers, fits bool) {
-	read, left := numbers{}, maps.Clone(stored)
+func (stored numberSet) readBy(version reflect.Type) (read numberSet, fits bool) {
+	read, left := numberSet{}, maps.Clone(stored)
 	eachNumber(reflect.New(version).Elem(), true, func(name string, isRemoved bool, x reflect.Value) {
 		if isRemoved {
 			delete(left, name)
@@ -91,7 +91,7 @@ func (stored numbers) readBy(version reflect.Type) (read numbers, fits bool) {
 }
 
 // checkRead compares a read with the model, and reports whether the read has succeeded.
-func (stored numbers) checkRead(t *testing.T, got reflect.Value, err error) bool {
+func (stored numberSet) checkRead(t *testing.T, got reflect.Value, err error) bool {
 	t.Helper()
 	want, fits := stored.readBy(got.Type())
 	if fits != (err == nil) {
@@ -186,7 +186,7 @@ func eachHistory(t *testing.T, test func(*testing.T, *rand.Rand, []reflect.Type)
 
 func TestVersionsOfDeclaredVariables(t *testing.T) {
 	eachHistory(t, func(t *testing.T, rnd *rand.Rand, versions []reflect.Type) {
-		items, model := ns.Items{}, map[string]numbers{}
+		items, model := ns.Items{}, map[string]numberSet{}
 		names := []string{"x", "y"}[:1+rnd.IntN(2)]
 		for step := range 60 {
 			name, v := names[rnd.IntN(len(names))], reflect.New(versions[rnd.IntN(len(versions))]).Elem()
@@ -212,7 +212,7 @@ func TestVersionsOfDeclaredVariables(t *testing.T) {
 }
 
 // checkCellsRead loads a namespace, and compares the numbers that a cell reads with the model.
-func checkCellsRead(t *testing.T, items ns.Items, model map[string]numbers) {
+func checkCellsRead(t *testing.T, items ns.Items, model map[string]numberSet) {
 	t.Helper()
 	cold := New(LoadOptions{})
 	defer cold.Close()
@@ -224,7 +224,7 @@ func checkCellsRead(t *testing.T, items ns.Items, model map[string]numbers) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, d, key := numbers{}, json.NewDecoder(bytes.NewReader(result.JSON)), ""
+		got, d, key := numberSet{}, json.NewDecoder(bytes.NewReader(result.JSON)), ""
 		d.UseNumber()
 		for token, err := d.Token(); err == nil; token, err = d.Token() {
 			if n, isNumber := token.(json.Number); isNumber && n != "0" {
@@ -259,7 +259,7 @@ func unitsOf(t *testing.T, r *value.Receiver) []value.Unit {
 func TestVersionsOfFields(t *testing.T) {
 	eachHistory(t, func(t *testing.T, rnd *rand.Rand, versions []reflect.Type) {
 		var stored value.Unit
-		var model numbers
+		var model numberSet
 		var wasEmbedded bool
 		for range 60 {
 			version := versions[rnd.IntN(len(versions))]

@@ -19,7 +19,7 @@ const (
 	MaxKeptBuffer = 64 << 10  // the largest buffer that is reused for the next frame
 
 	headerBytes = 5        // the length and the type
-	firstRead   = 64 << 10 // allocated before more than the header has arrived
+	firstRead   = 1 << 20 // allocated before more than the header has arrived
 )
 
 // ErrInvalid is the error for a frame that breaks the protocol.
@@ -74,4 +74,15 @@ func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t
 		}
 	}
 	return head[4], body, nil
+}
+
+// ReadTrusted is like Read for a process that trusts its worker. The body uses buf if that has a similar
+// size. Otherwise it gets some spare capacity, so that it can serve as buf for a slightly larger frame.
+func ReadTrusted(r io.Reader, buf []byte) (t byte, body []byte, err error) {
+	return ReadWith(r, MaxBytes, func(n int) ([]byte, error) {
+		if n <= cap(buf) && n >= cap(buf)/4 {
+			return buf[:n], nil
+		}
+		return make([]byte, n, n+min(n/16, ReadAhead)), nil
+	})
 }

@@ -60,13 +60,7 @@ func ReadStrings(r *wire.Reader) []string {
 }
 
 // AppendBlobs appends a list of byte slices.
-func AppendBlobs(b []byte, list [][]byte) []byte {
-	b = wire.AppendUint(b, uint64(len(list)))
-	for _, p := range list {
-		b = wire.AppendBytes(b, p)
-	}
-	return b
-}
+func AppendBlobs(b []byte, list [][]byte) []byte { return (*Gather)(nil).AppendBlobs(b, list) }
 
 // ReadBlobs reads what AppendBlobs has written.
 func ReadBlobs(r *wire.Reader) [][]byte {

@@ -94,8 +94,11 @@ func (c *exchange) converse() (spent bool, err error) {
 	c.request.Number = c.requests
 	c.planYield()
 	b, err := subprocess.StartRequest(c.buf, protocol.FrameRequest, c.requestBytes())
+	defer c.gather.Reset()
+	var parts [][]byte
 	if err == nil {
-		b, err = frame.End(c.request.Append(b))
+		b = c.request.AppendGathered(b, &c.gather)
+		parts, err = c.gather.End(b, 0)
 	}
 	if err != nil {
 		return true, &refusal{err: err}
@@ -117,7 +120,7 @@ func (c *exchange) converse() (spent bool, err error) {
 		return true, os.ErrDeadlineExceeded
 	}
 	c.places.Pass(c.request.Place)
-	if n, err := c.link.Write(b); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
+	if n, err := c.link.WriteAll(parts); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
 		return true, &refusal{err: errStale}
 	} else if err != nil {
 		return true, err
@@ -161,7 +164,7 @@ func (c *exchange) requestBytes() int {
 		n += len(d.JSON)
 	}
 	if m := c.request.Method; m != nil {
-		n += subprocess.BlobBytes(m.Arguments...)
+		n += frame.CopiedBytes(m.Arguments)
 	}
 	return n
 }

@@ -38,7 +38,10 @@ func (x *execution) post(body []byte) error {
 	}
 	t.Encoded = make([][]byte, count)
 	for i := range t.Encoded {
-		t.Encoded[i] = r.Bytes()
+		if repeats := r.Bool(); !repeats {
+			x.subtasks.posted[i] = r.Bytes()
+		}
+		t.Encoded[i] = x.subtasks.posted[i]
 	}
 	if r.Done() != nil {
 		return frame.ErrInvalid

@@ -16,6 +16,7 @@ import (
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/run/sandbox/procfs"
+	"farm/internal/wire/frame"
 	"farm/internal/work/round"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -60,6 +61,7 @@ type process struct {
 	grown        bool              // its calls have left it with much memory
 	hasContext   bool              // it claims that its present call has a context
 	requests     uint64            // number of the last one
+	gather       frame.Gather      // for requests
 	buf          []byte            // for requests
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.

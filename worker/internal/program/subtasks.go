@@ -44,8 +44,9 @@ type subtasks struct {
 	list          []*api.Submit
 	inputs        []int // for each of them, the index of the input whose call has submitted it
 	bytes         int
-	argumentBytes int           // of the messages
-	checking      time.Duration // that the checks of their source have taken
+	argumentBytes int                               // of the messages
+	checking      time.Duration                     // that the checks of their source have taken
+	posted        [protocol.MaxPostArguments][]byte // the last argument of a post in each position
 	ties
 
 	// After a further letter has begun, the fields above count only for that letter.

@@ -100,6 +100,8 @@ type Link struct {
 	reader    *bufio.Reader // reads from responses
 	writeMu   sync.Mutex    // orders the frames
 
+	requestsSize, responsesSize pipeSize
+
 	mu           sync.Mutex
 	interruption Interruption
 	exchanging   bool
@@ -230,10 +232,23 @@ func (l *Link) Write(b []byte) (int, error) {
 	return l.requests.Write(b)
 }
 
+// WriteAll sends a frame from a frame.Gather.
+func (l *Link) WriteAll(parts [][]byte) (int, error) {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	size := 0
+	for _, p := range parts {
+		size += len(p)
+	}
+	l.requestsSize.fit(l.requests.File, size)
+	return l.requests.WriteAll(parts)
+}
+
 // Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless budget is nil. The
 // caller must release the reserved bytes. After a *headroom.Error the link is unusable.
 func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, reserved int64, err error) {
 	t, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
+		l.responsesSize.fit(l.responses.File, n)
 		if n < outcome.LargeResponse {
 			return nil, nil
 		}
@@ -303,6 +318,8 @@ func (l *Link) Extend(waited time.Duration) {
 func (l *Link) Close() {
 	_ = l.requests.Close()
 	_ = l.responses.Close()
+	l.requestsSize.release()
+	l.responsesSize.release()
 }
 
 // DeathTimeout is the time that a child has to end after its link closed. On a busy machine, a dying child needs

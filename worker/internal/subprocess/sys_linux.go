@@ -51,3 +51,16 @@ func OutputPipe() (ours, theirs *os.File, err error) {
 	_, _ = unix.FcntlInt(uintptr(ends[0]), unix.F_SETFL, unix.O_NONBLOCK) // it cannot fail for a new pipe
 	return os.NewFile(uintptr(ends[0]), "|0"), os.NewFile(uintptr(ends[1]), "|1"), nil
 }
+
+// resizePipe sets the capacity of a pipe, and reports whether the system has permitted that.
+func resizePipe(pipe *os.File, bytes int) (ok bool) {
+	raw, err := pipe.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) {
+		_, err := unix.FcntlInt(fd, unix.F_SETPIPE_SZ, bytes)
+		ok = err == nil
+	})
+	return ok
+}

@@ -32,3 +32,6 @@ func EndsWithin(_ int, within time.Duration) bool {
 
 // OutputPipe returns a pipe for the output of a child.
 func OutputPipe() (ours, theirs *os.File, err error) { return os.Pipe() }
+
+// resizePipe does nothing on this system.
+func resizePipe(*os.File, int) (ok bool) { return false }

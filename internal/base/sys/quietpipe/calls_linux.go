@@ -18,7 +18,8 @@ type calls struct {
 	count  int
 	errno  syscall.Errno
 
-	waited bool
+	vectors [64]syscall.Iovec
+	waited  bool
 }
 
 func (p *Pipe) prepare() (err error) {
@@ -40,6 +41,17 @@ func (c *calls) read(b []byte) (int, error) {
 
 func (c *calls) write(b []byte) (int, error) {
 	return c.transfer(c.raw.Write, syscall.SYS_WRITE, unsafe.Pointer(unsafe.SliceData(b)), len(b))
+}
+
+// writeSome writes the beginning of several slices.
+func (c *calls) writeSome(parts [][]byte) (int, error) {
+	vectors := c.vectors[:min(len(parts), len(c.vectors))]
+	defer clear(vectors)
+	for i := range vectors {
+		vectors[i].Base = unsafe.SliceData(parts[i])
+		vectors[i].SetLen(len(parts[i]))
+	}
+	return c.transfer(c.raw.Write, syscall.SYS_WRITEV, unsafe.Pointer(&vectors[0]), len(vectors))
 }
 
 // transfer repeats a system call until it has transferred something or failed, or the deadline has passed.

@@ -16,6 +16,8 @@ func (p *Pipe) read(b []byte) (int, error) { return p.File.Read(b) }
 
 func (p *Pipe) write(b []byte) (int, error) { return p.File.Write(b) }
 
+func (p *Pipe) writeSome(parts [][]byte) (int, error) { return p.File.Write(parts[0]) }
+
 func (*Pipe) hasWaited() bool { return false }
 
 func wakeMonitor() {}

@@ -46,6 +46,24 @@ func (p *Pipe) Write(b []byte) (done int, err error) {
 	return done, err
 }
 
+// WriteAll is like Write for the bytes of several slices. It changes the list.
+func (p *Pipe) WriteAll(parts [][]byte) (done int, err error) {
+	for len(parts) > 1 && err == nil {
+		var n int
+		n, err = p.writeSome(parts)
+		done += n
+		for len(parts) > 1 && n >= len(parts[0]) {
+			n, parts = n-len(parts[0]), parts[1:]
+		}
+		parts[0] = parts[0][n:]
+	}
+	if len(parts) == 0 || err != nil {
+		return done, err
+	}
+	n, err := p.Write(parts[0])
+	return done + n, err
+}
+
 // The monitor thread also preempts goroutines. In an idle process it sleeps until the next timer, for up
 // to a minute, and the poller does not wake it. A tight loop in the user's code would then keep its
 // processor from all other goroutines and timers. So a child never continues after a wait unless the
@@ -101,9 +119,18 @@ func NewWriter(fd int) *Writer { return &Writer{pipe: inherit(fd)} }
 
 // Write implements io.Writer.
 func (w *Writer) Write(b []byte) (int, error) {
-	n, err := w.pipe.Write(b)
+	defer w.afterWrite()
+	return w.pipe.Write(b)
+}
+
+// WriteAll is like the method of Pipe.
+func (w *Writer) WriteAll(parts [][]byte) (int, error) {
+	defer w.afterWrite()
+	return w.pipe.WriteAll(parts)
+}
+
+func (w *Writer) afterWrite() {
 	if w.pipe.hasWaited() {
 		wakeMonitor()
 	}
-	return n, err
 }

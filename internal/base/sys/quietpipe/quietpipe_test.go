@@ -66,3 +66,21 @@ func TestPipeDeadline(t *testing.T) {
 		t.Errorf("%d written, %v", n, err)
 	}
 }
+
+func TestWriteAll(t *testing.T) {
+	r, w := pipes(t)
+	var parts [][]byte
+	for i := range 100 { // some are empty, and some exceed the pipe
+		parts = append(parts, bytes.Repeat([]byte{byte(i)}, i%4*i*i*7))
+	}
+	sent := bytes.Join(parts, nil)
+	go func() {
+		if n, err := w.WriteAll(parts); n != len(sent) || err != nil {
+			t.Errorf("%d written, %v", n, err)
+		}
+		_ = w.Close()
+	}()
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, sent) {
+		t.Errorf("%d bytes read, %v", len(got), err)
+	}
+}

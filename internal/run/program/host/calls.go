@@ -53,6 +53,7 @@ type server struct {
 	folders     *snapshot // nil if the worker prepares them for the next call anyway
 	prepared    time.Time // when the last request with a prepared folder arrived
 	forOneCall  bool      // the worker prepares the folder again after this request
+	copiesAll   bool      // the user's code has got only copies of the data in this request
 	calls       int
 	allocations gcpace.AllocationCounter
 }
@@ -64,7 +65,9 @@ func serveCalls() {
 	s.allocations.Take()
 	worker.ready()
 	for {
+		s.copiesAll = false
 		s.answer(worker.nextRequest())
+		worker.endRequest(s.copiesAll)
 	}
 }
 
@@ -79,7 +82,8 @@ func (s *server) answer(req *protocol.Request) {
 			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(failure)}), true
 		}
 		worker.callMu.Lock() // no goroutine of the call may send a frame after the response
-		if !resp.Spent {     // otherwise such goroutines wait for the end of the process
+		worker.limitLastArguments()
+		if !resp.Spent { // otherwise such goroutines wait for the end of the process
 			current.Store(nil)
 			worker.callMu.Unlock()
 		}

@@ -2,6 +2,7 @@ package host
 
 import (
 	"reflect"
+	"slices"
 	"time"
 
 	"farm/internal/run/program/protocol"
@@ -21,6 +22,7 @@ type delivery struct {
 // deliver makes the call of a task, which must be the current one.
 func (s *server) deliver(task *Task, c *caller) delivery {
 	d := delivery{task: task, caller: c}
+	s.copiesAll = s.copiesAll && !slices.ContainsFunc(c.args, mayKeepEncoding)
 	misfit := c.setMethodArgs(task.Request)
 	if misfit != nil {
 		d.result.Error = clip("the arguments do not fit " + task.Call + ": " + misfit.Error())
@@ -32,10 +34,21 @@ func (s *server) deliver(task *Task, c *caller) delivery {
 	return d
 }
 
+// mayKeepEncoding reports whether decoding could give a parameter a part of the request, for example through UnmarshalBinary.
+func mayKeepEncoding(parameter reflect.Value) bool {
+	t := parameter.Type()
+	if t.Kind() == reflect.Slice && t.Name() == "" {
+		t = t.Elem()
+	}
+	isPredeclared := t.PkgPath() == "" && t.Name() != ""
+	return !isPredeclared || t.Kind() > reflect.Complex128
+}
+
 // deliverAll makes the call of a request and those of its first further letters. It returns the last one.
 func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
 	began, task := time.Now(), &Task{Request: req}
 	current.Store(task)
+	s.copiesAll = req.Method.Exact && len(req.After) == 0
 	last := s.deliver(task, first)
 	for i := range req.Method.Further {
 		resp.Allocated += s.allocations.Take()

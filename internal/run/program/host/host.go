@@ -88,9 +88,16 @@ type connection struct {
 	in     *bufio.Reader
 	places round.Pipe
 
+	lastArguments [protocol.MaxPostArguments]lastArgument // callMu guards them
+
+	// Only the goroutine that reads requests uses these fields.
+	request []byte // body of the present request
+	spare   []byte // body of an earlier one, to which nothing refers
+
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
 	out          *quietpipe.Writer
 	buf          []byte // has the frames that wait for the next one
+	gather       frame.Gather
 	lastProgress time.Time
 }
 
@@ -111,8 +118,8 @@ func (c *connection) ready() {
 	})
 }
 
-func (c *connection) read(want byte) []byte {
-	t, body, err := frame.Read(c.in, frame.MaxBytes)
+func (c *connection) read(want byte, buf []byte) []byte {
+	t, body, err := frame.ReadTrusted(c.in, buf)
 	if err == nil && t != want {
 		err = frame.ErrInvalid
 	}
@@ -123,12 +130,24 @@ func (c *connection) read(want byte) []byte {
 }
 
 func (c *connection) nextRequest() *protocol.Request {
-	r, err := protocol.ReadRequest(c.read(protocol.FrameRequest))
+	c.request = c.read(protocol.FrameRequest, c.spare)
+	if cap(c.request) >= cap(c.spare) { // it has the memory of the spare one, or would replace it
+		c.spare = nil
+	}
+	r, err := protocol.ReadRequest(c.request)
 	if err != nil {
 		lost(err)
 	}
 	r.Place = c.places.Pass(r.Place)
 	return r
+}
+
+// endRequest lets go of the present request. The next one reuses its memory if nothing refers to it.
+func (c *connection) endRequest(isUnused bool) {
+	if isUnused && c.spare == nil && cap(c.request) <= maxReusedBytes {
+		c.spare = c.request
+	}
+	c.request = nil
 }
 
 func (c *connection) send(t byte, body func([]byte) []byte) {
@@ -152,6 +171,22 @@ func (c *connection) sendSoon(t byte, body func([]byte) []byte) {
 	}
 }
 
+// sendGathered is like sendSoon, for a frame with large byte slices.
+func (c *connection) sendGathered(t byte, body func([]byte, *frame.Gather) []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	defer c.gather.Reset()
+	start := len(c.buf)
+	c.buf = body(frame.Start(c.buf, t), &c.gather)
+	parts, err := c.gather.End(c.buf, start)
+	if err != nil {
+		lost(err)
+	}
+	if len(parts) > 1 || len(c.buf) > maxWaitingPosts {
+		c.written(c.out.WriteAll(parts))
+	}
+}
+
 func (c *connection) add(t byte, body func([]byte) []byte) {
 	start := len(c.buf)
 	c.buf = body(frame.Start(c.buf, t))
@@ -160,8 +195,11 @@ func (c *connection) add(t byte, body func([]byte) []byte) {
 	}
 }
 
-func (c *connection) flush() {
-	if _, err := c.out.Write(c.buf); err != nil {
+func (c *connection) flush() { c.written(c.out.Write(c.buf)) }
+
+// written follows a write of all waiting frames.
+func (c *connection) written(_ int, err error) {
+	if err != nil {
 		lost(err)
 	}
 	c.buf = c.buf[:0]
@@ -178,7 +216,7 @@ func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
 
 // reply reads a reply. The caller must hold callMu.
 func (c *connection) reply() ([]byte, error) {
-	r := wire.NewReader(c.read(protocol.FrameReply))
+	r := wire.NewReader(c.read(protocol.FrameReply, nil))
 	if message := r.String(); message != "" {
 		return nil, errors.New(message)
 	}

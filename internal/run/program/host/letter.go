@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/program/numbers"
 	"farm/internal/run/program/protocol"
 )
 
@@ -33,8 +34,9 @@ type encodedCall struct {
 	name      string
 	function  reflect.Value // invalid if the call has only a name, which this program does not know
 	isTyped   bool          // the call has a method expression
-	arguments [][]byte
-	misfit    string // see protocol.Envelope
+	values    []any
+	arguments [][]byte // of the values; before encodeRest, it is nil for each value with numbers.Memory
+	misfit    string   // see protocol.Envelope
 }
 
 // encode checks a letter, and encodes its call and its reply. If the letter asks for no reply, that result is zero.
@@ -56,7 +58,8 @@ func (c Call) encode(isReply bool) (e encodedCall, err error) {
 	if e.name, err = NameOf(c.Method); err != nil {
 		return e, err
 	}
-	if e.arguments, err = encodeArguments(c.Arguments); err != nil {
+	e.values, e.arguments = c.Arguments, make([][]byte, len(c.Arguments))
+	if err := e.encodeUnless(func(v any) bool { return numbers.Memory(v) != nil }); err != nil {
 		return e, err
 	}
 	e.function = reflect.ValueOf(c.Method)
@@ -66,6 +69,9 @@ func (c Call) encode(isReply bool) (e encodedCall, err error) {
 	}
 	if !e.function.IsValid() || takesUnchanged(e.function.Type(), c.Arguments, isReply) {
 		return e, nil
+	}
+	if err := e.encodeRest(); err != nil {
+		return e, err
 	}
 	err = tryArguments(e.function, &protocol.Request{Call: e.name, Strict: true, Method: &protocol.Method{Arguments: e.arguments}}, isReply)
 	if err == nil || e.isTyped || isReply {

@@ -88,6 +88,9 @@ func (t *Task) sendCall(namespace string, call encodedCall, options any, envelop
 			return id, nil
 		}
 	}
+	if err := call.encodeRest(); err != nil {
+		return "", err
+	}
 	data := frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), call.name), call.arguments)
 	if hasJSON && setting.ExactReplies {
 		text, err := encodeWith(options, envelope)
@@ -116,19 +119,29 @@ func encodeWith(description, further any) ([]byte, error) {
 
 // encodeArguments encodes the arguments of a message exactly.
 func encodeArguments(args []any) ([][]byte, error) {
-	encoded := make([][]byte, len(args))
-	for i, arg := range args {
-		var err error
-		encoded[i], err = value.Exact.Encode(reflect.ValueOf(arg))
-		if e, ok := errors.AsType[*value.UnserializableError](err); ok {
-			e.Variable = "value"
+	e := encodedCall{values: args, arguments: make([][]byte, len(args))}
+	return e.arguments, e.encodeRest()
+}
+
+// encodeRest encodes the arguments that have no encoding yet.
+func (e *encodedCall) encodeRest() error { return e.encodeUnless(func(any) bool { return false }) }
+
+// encodeUnless is like encodeRest, but skips the values that can wait.
+func (e *encodedCall) encodeUnless(canWait func(any) bool) (err error) {
+	for i, v := range e.values {
+		if e.arguments[i] != nil || canWait(v) {
+			continue
+		}
+		e.arguments[i], err = value.Exact.Encode(reflect.ValueOf(v))
+		if refusal, ok := errors.AsType[*value.UnserializableError](err); ok {
+			refusal.Variable = "value"
 		}
 		if err != nil {
-			return nil, fmt.Errorf("argument %d: %w", i+1, withoutCellAdvice(err))
+			return fmt.Errorf("argument %d: %w", i+1, withoutCellAdvice(err))
 		}
-		warnOfUnsent("an argument", reflect.ValueOf(arg))
+		warnOfUnsent("an argument", reflect.ValueOf(v))
 	}
-	return encoded, nil
+	return nil
 }
 
 // ExactResult stores the encoded result of an earlier message in the variable to which v points.

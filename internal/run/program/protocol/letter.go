@@ -26,7 +26,7 @@ type Letter struct {
 // furtherMark begins Method.Further. Only a process that knows it gets it.
 const furtherMark = 33
 
-func (m *Method) appendFurther(b []byte) []byte {
+func (m *Method) appendFurther(b []byte, g *frame.Gather) []byte {
 	if m == nil || len(m.Further) == 0 {
 		return b
 	}
@@ -34,7 +34,7 @@ func (m *Method) appendFurther(b []byte) []byte {
 	for i := range m.Further {
 		l := &m.Further[i]
 		b = wire.AppendString(wire.AppendString(b, l.Task), l.Call)
-		b = l.Posts.append(frame.AppendBlobs(b, l.Arguments))
+		b = l.Posts.append(g.AppendBlobs(b, l.Arguments))
 	}
 	return b
 }

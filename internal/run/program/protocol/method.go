@@ -55,14 +55,14 @@ type Method struct {
 const methodMark = 1
 
 // append encodes a method, which can be nil.
-func (m *Method) append(b []byte) []byte {
+func (m *Method) append(b []byte, g *frame.Gather) []byte {
 	if m == nil {
 		return b
 	}
 	b = append(b, methodMark)
 	b = wire.AppendBool(wire.AppendString(b, m.Namespace), m.Current)
 	b = wire.AppendBool(wire.AppendUint(b, uint64(m.ValueBytes)), m.Exact)
-	return frame.AppendBlobs(b, m.Arguments)
+	return g.AppendBlobs(b, m.Arguments)
 }
 
 func readMethod(in *wire.Reader) *Method {

@@ -65,7 +65,8 @@ const (
 	FrameCancelTimer = 17
 	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
 	FrameVote = 18
-	// FramePost has the namespace, the function and the arguments of a message. There is no reply. It needs Method.Posts.
+	// FramePost has the namespace, the function and the arguments of a message. Each argument is false and its bytes, or
+	// true if it repeats the last one that the call has posted in this position. There is no reply. It needs Method.Posts.
 	FramePost = 19
 	// FrameNextLetter says that the next one of Method.Further begins. There is no reply.
 	FrameNextLetter = 20
@@ -177,7 +178,10 @@ type Request struct {
 }
 
 // Append appends the body of the frame.
-func (r *Request) Append(b []byte) []byte {
+func (r *Request) Append(b []byte) []byte { return r.AppendGathered(b, nil) }
+
+// AppendGathered is like Append, but leaves large arguments to g.
+func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, r.Number), r.Task), r.Job)
 	b = wire.AppendInt(wire.AppendUint(b, uint64(r.Attempt)), r.ScheduledFor)
 	b = frame.AppendMap(b, r.Args, wire.AppendString)
@@ -188,7 +192,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
-	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
+	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b, g)))
 	b = r.Method.appendTies(b)
 	if r.Place.Round > 0 {
 		b = r.Place.Append(append(b, placeMark))
@@ -197,7 +201,7 @@ func (r *Request) Append(b []byte) []byte {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
 	b = r.Method.appendDraft(r.Method.appendRead(b))
-	return r.Method.appendFurther(r.Method.appendPosts(b))
+	return r.Method.appendFurther(r.Method.appendPosts(b), g)
 }
 
 // yieldMark begins Request.YieldAfter.

@@ -335,6 +335,11 @@ func (d *decoder) elements(pl *Plan, p unsafe.Pointer, n int, depth int) {
 			s[i] = binary.LittleEndian.Uint64(b[8*i:])
 		}
 		return
+	case Float32, Complex64, Complex128:
+		if littleEndian {
+			copy(unsafe.Slice((*byte)(p), n*pl.MinSize), d.Bytes(n*pl.MinSize))
+			return
+		}
 	case Int:
 		s := unsafe.Slice((*int)(p), n)
 		for i := range s {

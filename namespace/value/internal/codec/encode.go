@@ -334,6 +334,11 @@ func (w *writer) elements(pl *Plan, p unsafe.Pointer, n int, depth int) error {
 	case Float64:
 		w.floats(unsafe.Slice((*float64)(p), n))
 		return nil
+	case Float32, Complex64, Complex128:
+		if littleEndian {
+			w.out = append(w.out, unsafe.Slice((*byte)(p), n*pl.MinSize)...)
+			return nil
+		}
 	case String:
 		if pl.Encoding != nil {
 			break

@@ -1,0 +1,47 @@
+package subprocess
+
+import (
+	"os"
+	"sync/atomic"
+)
+
+// A frame that exceeds its pipe costs two switches of processes for each filling. So a pipe grows with
+// its first large frame. But all pipes of a user share a limit, usually 64 MiB, beyond which Linux gives
+// each new pipe only 8 KiB. So a worker has few large pipes.
+const (
+	usualPipeBytes = 64 << 10
+	largePipeBytes = 256 << 10
+	maxLargePipes  = 32
+)
+
+// largePipes counts those of this process.
+var largePipes atomic.Int32
+
+// pipeSize is what a link knows about the capacity of one pipe.
+type pipeSize struct {
+	isLarge   atomic.Bool
+	isRefused bool
+}
+
+// fit tries to enlarge a pipe if a frame exceeds it.
+func (s *pipeSize) fit(pipe *os.File, frameBytes int) {
+	if frameBytes <= usualPipeBytes || s.isLarge.Load() || s.isRefused {
+		return
+	}
+	if largePipes.Add(1) > maxLargePipes {
+		largePipes.Add(-1)
+		return
+	}
+	s.isLarge.Store(true)
+	if !resizePipe(pipe, largePipeBytes) {
+		s.isRefused = true
+		s.release()
+	}
+}
+
+// release follows the end of the pipe.
+func (s *pipeSize) release() {
+	if s.isLarge.Swap(false) {
+		largePipes.Add(-1)
+	}
+}
