@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -257,8 +258,8 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		}
 		var b []byte
 		if err == nil {
-			if err = text.Check(m); err == nil {
-				b, err = proto.Marshal(m)
+			if b, err = proto.Marshal(m); err != nil {
+				err = cmp.Or(text.Check(m), err) // it is slow, but names the field
 			}
 		}
 		if err != nil {

@@ -347,6 +347,13 @@ func (p *Process) Caught() Signals {
 	return p.caught & StopRequests
 }
 
+// CaughtEarlier is like Caught, but has only the handlers that earlier looks at the process have seen.
+func (p *Process) CaughtEarlier() Signals {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.caught & StopRequests
+}
+
 // ForgetCaught makes Caught skip the handlers that a living process has removed, such as those with which Go starts.
 func (p *Process) ForgetCaught() {
 	p.mu.Lock()

@@ -50,6 +50,9 @@ func (*Process) HiddenBytes() int64 { return 0 }
 // Caught does nothing on this system.
 func (*Process) Caught() Signals { return 0 }
 
+// CaughtEarlier does nothing on this system.
+func (*Process) CaughtEarlier() Signals { return 0 }
+
 // ForgetCaught does nothing on this system.
 func (*Process) ForgetCaught() {}
 

@@ -79,6 +79,7 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 // always ends with an error.
 func (c *exchange) converse() (spent bool, err error) {
 	warm := c.ready
+	c.ignoresStops = false
 	if !warm {
 		if err := c.awaitReady(); err != nil {
 			return true, err
@@ -297,7 +298,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
 	}
 	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
-	c.lingering = resp.Lingering
+	c.lingering, c.ignoresStops = resp.Lingering, resp.IgnoresStops
 	if len(resp.Results) < waiting {
 		c.subtasks.dropFrom(len(c.results.JSON))
 	}

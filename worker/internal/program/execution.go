@@ -249,11 +249,8 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if f != nil || err != nil || !x.process.tidy {
 			err = x.attempt.CheckFolder(x.process.folder, err)
 		}
-		if f == nil && err == nil && !x.process.tidy {
-			x.countLostFiles()
-		}
 		if f == nil && err == nil {
-			x.process.folder.CountHome(x.ctx, &x.attempt.Lost)
+			x.countFiles()
 		}
 		switch {
 		case errors.Is(err, errStale): // only the first process comes from the pool, and see checkKeeping
@@ -278,7 +275,10 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	if p.killed {
 		return x.attempt.CheckSignals(x.ctx, p.witness, runner.KilledByAnother, ran)
 	}
-	caught := p.child.Caught()
+	caught := p.child.CaughtEarlier()
+	if !p.ignoresStops {
+		caught = p.child.Caught()
+	}
 	switch first := p.witness.Signal(); {
 	case caught == 0, x.ctx.Err() != nil:
 		return nil //nolint:nilerr // a stop keeps its outcome
@@ -290,6 +290,19 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 		return nil
 	}
 	return x.attempt.CheckSignals(x.ctx, p.witness, runner.Failed, ran)
+}
+
+// countFiles counts the files that a successful exchange has left in the private folder and in HOME.
+func (x *execution) countFiles() {
+	p := x.process
+	if !p.tidy {
+		x.countLostFiles()
+	}
+	// A process that delivers letters looks at HOME itself, and ends after a call that adds an entry.
+	isHomeWatched := x.attempt.InSprint && p.knowsLetters && p.requests > 1 && p.death == nil
+	if !isHomeWatched {
+		p.folder.CountHome(x.ctx, &x.attempt.Lost)
+	}
 }
 
 // countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch of the folder.

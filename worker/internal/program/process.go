@@ -57,6 +57,7 @@ type process struct {
 	cpu          time.Duration     // its processor time up to which attempts have reported it
 	tidy         bool              // it claims that its folder needs no preparation for a task without input files
 	lingering    bool              // as in its last response
+	ignoresStops bool              // as in the response of its present exchange
 	hidesTemp    bool              // it claims that TMPDIR lacks files of earlier calls
 	grown        bool              // its calls have left it with much memory
 	hasContext   bool              // it claims that its present call has a context
@@ -95,7 +96,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
-		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true}
+		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true, ReadsSignals: true}
 	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{

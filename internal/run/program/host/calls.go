@@ -87,6 +87,7 @@ func (s *server) answer(req *protocol.Request) {
 			current.Store(nil)
 			worker.callMu.Unlock()
 		}
+		resp.IgnoresStops = setting.ReadsSignals && ignoresStops()
 		resp.Allocated += s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()

@@ -10,6 +10,7 @@ package protocol
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,18 +120,21 @@ type Setting struct {
 	Memory int64
 	// Borrows reports whether the worker reads Response.Lendable.
 	Borrows bool
+	// ReadsSignals reports whether the worker reads Response.IgnoresStops.
+	ReadsSignals bool
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
-	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory, s.Borrows)
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory, s.Borrows,
+		s.ReadsSignals)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
 	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
-		&s.Borrows)
+		&s.Borrows, &s.ReadsSignals)
 	return s, n >= required
 }
 
@@ -303,6 +307,8 @@ type Response struct {
 	// Lendable reports whether the receiver of a method has only stored fields, so that reads and
 	// calls can share it. It needs Setting.Borrows. The programs of earlier releases never set it.
 	Lendable bool
+	// IgnoresStops reports that the process ignores SIGHUP, SIGINT and SIGTERM. It needs Setting.ReadsSignals.
+	IgnoresStops bool
 }
 
 // Append appends the body of the frame.
@@ -313,14 +319,9 @@ func (r *Response) Append(b []byte) []byte {
 		x := &r.Results[i]
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
 	}
-	if r.Lingering || r.Answer || r.Lendable { // an earlier worker refuses further fields
-		b = wire.AppendBool(b, r.Lingering)
-	}
-	if r.Answer || r.Lendable {
-		b = wire.AppendBool(b, r.Answer)
-	}
-	if r.Lendable {
-		b = wire.AppendBool(b, true)
+	flags := []bool{r.Lingering, r.Answer, r.Lendable, r.IgnoresStops}
+	for ; slices.Contains(flags, true); flags = flags[1:] { // an earlier worker refuses further fields
+		b = wire.AppendBool(b, flags[0])
 	}
 	return b
 }
@@ -340,5 +341,6 @@ func ReadResponse(body []byte, most int) (*Response, error) {
 	r.Lingering = len(in.Rest()) > 0 && in.Bool()
 	r.Answer = len(in.Rest()) > 0 && in.Bool()
 	r.Lendable = len(in.Rest()) > 0 && in.Bool()
+	r.IgnoresStops = len(in.Rest()) > 0 && in.Bool()
 	return r, in.Done()
 }

@@ -33,8 +33,8 @@ func TestBytesOfVersion1(t *testing.T) {
 		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
 	}
 	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true,
-		ReadsWhole: true, Memory: 9, Borrows: true}
-	const text = "true 8 true true true true true true 9 true"
+		ReadsWhole: true, Memory: 9, Borrows: true, ReadsSignals: true}
+	const text = "true 8 true true true true true true 9 true true"
 	if got, ok := ParseSetting(text + " later"); !ok || got != setting {
 		t.Errorf("the setting of a later worker: %+v, %v", got, ok)
 	}
