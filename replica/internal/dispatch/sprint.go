@@ -13,6 +13,9 @@ const (
 	// handOverPatience is the longest time for which the sprints delay a change of the leader.
 	handOverPatience = 3 * time.Second
 	handOverPoll     = 5 * time.Millisecond
+	// handOverEcho is the time after a hand-over in which no sprint begins. The dispatcher learns a moment
+	// later that it no longer leads, and a wave of that moment would cost the stretch.
+	handOverEcho = time.Second
 )
 
 // receivePieces passes the answers of sprints in a message to the roster.
@@ -45,7 +48,7 @@ func (d *Dispatcher) proposeForRoster(commands []scheduler.Command) {
 // to the log, because the next leader could not continue them.
 func (d *Dispatcher) WithoutSprints(ctx context.Context, handOver func(context.Context) error) error {
 	d.addHandOvers(1)
-	defer d.addHandOvers(-1)
+	defer func() { time.AfterFunc(handOverEcho, func() { d.addHandOvers(-1) }) }()
 	patience, cancel := context.WithTimeout(ctx, handOverPatience)
 	defer cancel()
 	for d.runsSprints() && background.Sleep(patience, handOverPoll) {
