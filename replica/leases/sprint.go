@@ -157,7 +157,7 @@ func (p *sprint) takeAnswer(h *holder, a *wave.Answer, size int, now time.Time) 
 
 // refuseAnswer ends the sprint in its present wave, because the memory has no space for an answer.
 func (p *sprint) refuseAnswer(now time.Time) {
-	p.exit = wave.FullWave
+	p.exit = max(p.exit, wave.FullWave)
 	p.end(now)
 }
 
