@@ -215,6 +215,19 @@ func TestRoundsThatWouldGainNothingStayInTheLog(t *testing.T) {
 	}
 }
 
+func TestSprintFollowsTheStoreForAnOccasionalFile(t *testing.T) {
+	s := newSprintScene(t)
+	s.do(uploadOf("frame"))
+	s.do(s.loopOfMethods(sprintedLoopRounds))
+	s.runToEnd()
+	s.endSprint(7, SprintEnd{Wave: 1})
+	c := s.reportIn("c0")
+	c.Files = manifestOf("frame")
+	s.do(c)
+	s.wantSprintFrom(8)
+	s.wantRounds(Running, 7)
+}
+
 func TestShortSprintsBecomeRarer(t *testing.T) {
 	s := newSprint(t)
 	for _, round := range []uint64{2, 4, 7, 12} {
@@ -281,25 +294,34 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	s.do(&Tick{})
 }
 
+// giveLoopAToken moves the cells of the loop to the queue "sim", and gives it a token for some queues.
+func (s *stretchScene) giveLoopAToken(queues string) {
+	x := s.state.steps.open["l"]
+	x.by, x.task.Options.Queue = "t", "sim"
+	s.state.access.tokens.put(&Token{ID: "t", Grant: Grant{Role: RoleRun, Namespaces: []string{"c*"}, Queues: []string{queues}}})
+}
+
 func TestReasonsToEndASprint(t *testing.T) {
 	const goesOn, withRound, withWave = "", "round", "wave"
 	for name, row := range map[string]struct {
 		cause func(*stretchScene)
 		want  string
 	}{
-		"nothing":         {func(*stretchScene) {}, goesOn},
-		"stop":            {func(s *stretchScene) { s.do(&ChangeStep{ID: "l", Change: StopStep}) }, withRound},
-		"other work":      {func(s *stretchScene) { s.call("read", "c1") }, withRound},
-		"work elsewhere":  {func(s *stretchScene) { s.call("read", "other") }, goesOn},
-		"drain":           {func(s *stretchScene) { s.drain("w") }, withRound},
-		"far end":         {func(s *stretchScene) { s.endIn("w", 20*second) }, goesOn},
-		"paused queue":    {func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)}) }, withWave},
-		"new limit":       {func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(9))}) }, withWave},
-		"other queue":     {func(s *stretchScene) { s.do(&SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
-		"full disk":       {func(s *stretchScene) { s.do(&SetFull{Reason: "n1"}) }, withWave},
-		"revoked token":   {func(s *stretchScene) { s.state.steps.open["l"].by = "revoked" }, withWave},
-		"new worker":      {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
-		"time and nobody": {func(s *stretchScene) { s.now += spreadAfter }, goesOn},
+		"nothing":              {func(*stretchScene) {}, goesOn},
+		"stop":                 {func(s *stretchScene) { s.do(&ChangeStep{ID: "l", Change: StopStep}) }, withRound},
+		"other work":           {func(s *stretchScene) { s.call("read", "c1") }, withRound},
+		"work elsewhere":       {func(s *stretchScene) { s.call("read", "other") }, goesOn},
+		"drain":                {func(s *stretchScene) { s.drain("w") }, withRound},
+		"far end":              {func(s *stretchScene) { s.endIn("w", 20*second) }, goesOn},
+		"paused queue":         {func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)}) }, withWave},
+		"new limit":            {func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(9))}) }, withWave},
+		"other queue":          {func(s *stretchScene) { s.do(&SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
+		"full disk":            {func(s *stretchScene) { s.do(&SetFull{Reason: "n1"}) }, withWave},
+		"revoked token":        {func(s *stretchScene) { s.state.steps.open["l"].by = "revoked" }, withWave},
+		"new worker":           {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
+		"time and nobody":      {func(s *stretchScene) { s.now += spreadAfter }, goesOn},
+		"token for all queues": {func(s *stretchScene) { s.giveLoopAToken("*") }, goesOn},
+		"token for its cells":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withWave},
 		"spare worker": {func(s *stretchScene) {
 			s.do(s.worker("spare"))
 			s.now += spreadAfter

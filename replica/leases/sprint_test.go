@@ -182,8 +182,8 @@ func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
 	second := s.pieces(wave.Answer{Letters: []wave.Letter{{From: 1, To: 2, Inputs: body}}})
 	s.receive(0, first[0])
 	s.receive(1, second[0])
-	if used := s.r.sprints.used; used < len(body[0]) || used > 3<<20 {
-		t.Errorf("it counts %d bytes", used)
+	if used := s.r.sprints.used; used < len(body[0]) || used > 3<<20 || s.r.sprints.byNumber[s.number].isRunning() {
+		t.Errorf("it counts %d bytes, or the sprint goes on", used)
 	}
 	s.receive(1, second[1:]...)
 	s.receive(0, first[1])
@@ -254,15 +254,30 @@ func TestLostWorkerLosesTheSprint(t *testing.T) {
 }
 
 func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
+	for _, hasNewLeader := range []bool{false, true} {
+		s := newSprintScene(t)
+		s.wait(longWave)
+		s.commit()
+		if hasNewLeader {
+			s.changeLeader()
+		}
+		s.takeSent()
+		task := s.s.Head("c0")
+		s.step(&scheduler.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "w0", Incarnation: 1, Status: scheduler.Stopped, Epoch: task.Epoch,
+			BaseVersion: s.s.Namespace("c0").Version})
+		s.wantSent("abandon 0.0 | abandon 0.0 | abandon 0.0")
+		s.wantNoMemory()
+	}
+}
+
+func TestEachStreamHearsTheEndOnce(t *testing.T) {
 	s := newSprintScene(t)
-	s.wait(longWave)
+	s.answerAll(wave.Answer{Exit: wave.AfterRound})
 	s.commit()
 	s.takeSent()
 	task := s.s.Head("c0")
-	s.step(&scheduler.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "w0", Incarnation: 1, Status: scheduler.Stopped, Epoch: task.Epoch,
-		BaseVersion: s.s.Namespace("c0").Version})
-	s.wantSent("abandon 0.0 | abandon 0.0 | abandon 0.0")
-	s.wantNoMemory()
+	s.step(&scheduler.Return{Worker: "w0", Incarnation: 1, Attempts: []scheduler.AttemptRef{{Task: task.ID, Number: task.Attempt}}})
+	s.wantSent("report | |")
 }
 
 func TestBrokenStreamCostsNoRound(t *testing.T) {
