@@ -32,7 +32,8 @@ func (d *planner) addPlannedEnds() {
 
 // isUnplanned reports whether an event can cost a loop its stretch.
 func isUnplanned(e Event) bool {
-	return slices.Contains(faults, e.Do) && e.Do != doDrain && e.Do != doDepose
+	isFault := slices.Contains(faults, e.Do) && e.Do != doDrain && e.Do != doDepose
+	return isFault || e.Op == opDie
 }
 
 // hasOnlyPlannedEnds reports whether workers leave, and nothing else may cost a stretch.

@@ -730,9 +730,12 @@ func (p *position) applyClaim`}}, []string{"disk"}, "38"},
 		`s.retention.forgetCell(x, x.round-1, position, s.moment())`,
 		``}}, []string{"growth"}, stepSeeds + "1"},
 	{"stretches: a worker without the draft continues from the stored round", false, []edit{
-		{"internal/run/agent/attempts/draft.go", `case d == nil && a.draft == 0:`, `case d == nil:`},
+		{"internal/run/agent/attempts/draft.go", `case a.stretch == t.drafts.lostStretch:
+		return t.drafts.lostBecause
+	case d == nil && a.draft == 0:`, `case d == nil:`},
+		{"internal/run/agent/attempts/draft.go", `case d.stored || d.tasks != a.draft:`, `case d.stored:`},
 		{"scheduler/steps_stretch_loss.go", `c.Status == Success && !continuesDraft:`, `c.Status == Success && !continuesDraft && false:`},
-	}, []string{"stretch"}, stepSeeds + "2"},
+	}, []string{"stretch"}, stepSeeds + "120"},
 	{"stretches: each member commits its own store", false, []edit{{"scheduler/steps_stretch_store.go",
 		`s.retention.observer.Reported(t, c)`,
 		`s.steps.takeStaged(x, x.positions[t.Namespace], s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(t.Namespace), t, c) })`,

@@ -94,6 +94,9 @@ func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 		return
 	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its drafts
 		k.after(k.w.plan.Task/4, func() {
+			if luck%120 == 1 && k.link != nil { // the leader does not hear which namespaces have left
+				k.link.cut()
+			}
 			k.tracker.Limits.Own = 1
 			k.tracker.Evict(0)
 			k.tracker.Limits = k.w.plan.draftLimits()
