@@ -89,7 +89,7 @@ var places = []place{
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
 	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/caution", "internal/work/group", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/source", "internal/work/tokenid", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"},
-		tests: []string{"fsm", "api", "replica/apiconv", "replica/taskindex", "internal/taskopts", "internal/work/label", "internal/work/trouble"}},
+		tests: []string{"internal/work/wave", "fsm", "api", "replica/apiconv", "replica/taskindex", "internal/taskopts", "internal/work/label", "internal/work/trouble"}},
 	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay", "internal/work/bug"}},
 	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/base/net/...", "internal/base/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
