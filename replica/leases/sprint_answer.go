@@ -27,7 +27,8 @@ type arrivingAnswer struct {
 //
 // Copying and decoding can take long. So the caller must not hold the lock that guards the Roster, and passes it
 // instead. Only one goroutine for each session may call ReceivePieces.
-func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) (out []scheduler.Command, err error) {
+func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]scheduler.Command, error) {
+	var out []scheduler.Command
 	for _, piece := range pieces {
 		whole, err := x.joinPiece(piece, now, lock)
 		if err != nil {
