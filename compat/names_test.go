@@ -39,6 +39,14 @@ var needed = map[string][]string{
 	"the nodes name the work for which a task or a round waits":             {"scheduler.WaitReasons.OfTask", "scheduler.WaitReasons.OfRound"},
 	"the metrics count no task of a lost stretch as cancelled":              {"scheduler.TaskRecord.IsDropped"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
+	"the leader runs the rounds of a stretch outside the log": {
+		"scheduler.AdvanceSprint", "scheduler.SprintNote", "scheduler.SprintEnd", "scheduler.SprintInfo", "scheduler.State.Sprints",
+		"scheduler.SprintBegan", "scheduler.SprintDropped", "scheduler.Complete.Notes",
+		"scheduler.Draft.OpensSprint", "scheduler.Draft.ReportsSprint", "scheduler.Draft.LastWave", "scheduler.Draft.Unheard",
+		"replica/leases.Roster.ReceivePieces", "replica/leases.Roster.SprintCommands",
+		"replica/leases.Roster.HoldSprints", "replica/leases.Roster.RunsSprints",
+	},
+	"the metrics count the rounds and messages of loops": {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

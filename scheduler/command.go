@@ -113,7 +113,8 @@ const (
 	cmdEndPause         = 210
 	cmdReceiveFiles     = 220
 	cmdFreeFiles        = 221
-	cmdNewest           = cmdFreeFiles
+	cmdAdvanceSprint    = 230
+	cmdNewest           = cmdAdvanceSprint
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -245,6 +246,9 @@ type Complete struct {
 	// Shortage is empty unless the worker has too little memory for the stretches of the task's loop. The
 	// text tells the user the size, the limit and the setting. A shortage needs feature level 11.
 	Shortage string
+	// Notes has the outcomes of a member's calls in the last wave of a sprint, see SprintEnd.Unheard. It needs
+	// feature level 11, unless it is empty.
+	Notes [][]byte
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -739,6 +743,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ReceiveFiles{Loop: r.String(), Journal: r.String(), NextBundle: r.Uint()}
 	case cmdFreeFiles:
 		return &FreeFiles{Bytes: r.Uint()}
+	case cmdAdvanceSprint:
+		return readAdvanceSprint(r)
 	case cmdChangeStep:
 		return &ChangeStep{ID: r.String(), Change: StepChange(r.Byte())}
 	case cmdCancel:

@@ -46,6 +46,9 @@ func stableID(id string) string {
 		_, position, _ := strings.Cut(store, "-")
 		return loop + "/s-" + position
 	}
+	if loop, rest, opensSprint := strings.Cut(id, "/o"); opensSprint {
+		return strings.Replace(stableID(loop+"/r"+rest), "/r", "/o", 1)
+	}
 	loop, rest, _ := strings.Cut(id, "/r")
 	cell, message, _ := strings.Cut(rest, "/")
 	serial := strings.LastIndex(cell, "-")

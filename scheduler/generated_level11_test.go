@@ -11,8 +11,8 @@ import (
 
 var level11 = levelPair{
 	newer:       11,
-	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers},
-	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch"},
+	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers, sprints},
+	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch", "model loop"},
 	// No turn may change anything if slots are plenty, if all work has one owner, or among single tasks.
 	// Turns still reorder the starts of one command. A line then gets other tasks in advance if one of
 	// these starts asks for resources.
@@ -71,6 +71,11 @@ var level11 = levelPair{
 		ordinaryUse: "TestEverybodyGetsATurn",
 		needs:       "secured farm, loop, second loop, message, map, batches, submit, private task, priority, scarce workers",
 		expect:      expectTurnsOfLoops,
+	}, {
+		reason:      "the rounds of a stretch have no tasks, except for those that open and report a sprint",
+		ordinaryUse: "TestLoopsThatDoNotSprint",
+		needs:       "loop, run rounds, store now and then, " + sprints,
+		expect:      expectOpeningTasks,
 	}},
 }
 

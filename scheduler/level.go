@@ -431,6 +431,8 @@ const (
 	awaitedStretches = 11
 	// commonTurns is the level from which loops and the tasks outside jobs take turns too. See job_turn.go.
 	commonTurns = 11
+	// sprintedRounds is the level from which the rounds of a stretch can run outside the log. See steps_sprint.go.
+	sprintedRounds = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -57,7 +57,7 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
 		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
-		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.describeWaveBlock(x), s.describeStandstill(x)),
+		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.steps.describeWaveBlock(x, s.blocked.byNamespace), s.describeStandstill(x)),
 		StretchInfo: x.describeStretches()}
 }
 
@@ -168,4 +168,27 @@ func (s *State) RoundOf(t *TaskRecord) (round uint64, position int, group []stri
 		position = -1
 	}
 	return max(x.round, 1), position, x.group
+}
+
+// LoopCounts has the rounds and messages that loops have run, including those of lost stretches.
+type LoopCounts struct {
+	Rounds, Messages                 uint64 // as tasks
+	SprintedRounds, SprintedMessages uint64
+}
+
+// TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the replicated state.
+func (s *State) TakeLoopCounts() (counts LoopCounts) {
+	counts, s.steps.counts = s.steps.counts, LoopCounts{}
+	return counts
+}
+
+// countRound follows the success of all tasks of a round.
+func (n *LoopCounts) countRound(h *stretches) {
+	switch {
+	case h.isIn(openingSprint):
+	case h.isIn(reportingSprint):
+		n.SprintedRounds++
+	default:
+		n.Rounds++
+	}
 }

@@ -10,14 +10,14 @@ import (
 
 // describeWaveBlock returns a text if all tasks of a wave are in farm.Wait while the loop withholds
 // messages, and otherwise "". Only a task outside the loop could end that wait.
-func (s *State) describeWaveBlock(x *stepRecord) string {
+func (l *stepStore) describeWaveBlock(x *stepRecord, blockedIn map[string][]*TaskRecord) string {
 	if !x.isLoop() || len(x.held) == 0 {
 		return ""
 	}
 	var blocked []*TaskRecord
 	for _, name := range x.group {
-		for _, t := range s.blocked.byNamespace[name] {
-			if s.steps.of(t) == x && t.Namespace == name && !t.isDelayed() {
+		for _, t := range blockedIn[name] {
+			if l.of(t) == x && t.Namespace == name && !t.isDelayed() {
 				blocked = append(blocked, t)
 			}
 		}
@@ -36,7 +36,7 @@ func (s *State) describeStandstill(x *stepRecord) string {
 	isGivenUp := x.ending || x.undone
 	isInRound := x.isLoop() && x.round > x.done && !isGivenUp
 	hasOtherReason := x.needsRepair() || x.refusal != "" || s.pause.on
-	willAdvance := x.admitted > 0 || x.wake != 0 || x.pending
+	willAdvance := x.admitted > 0 || x.wake != 0 || x.pending || x.stretch.isIn(sprinting)
 	if !isInRound || hasOtherReason || willAdvance {
 		return ""
 	}
@@ -44,18 +44,18 @@ func (s *State) describeStandstill(x *stepRecord) string {
 	if len(waiting) == 0 {
 		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.round, x.id)
 	}
-	if slices.ContainsFunc(waiting, s.awaitsWorkOutsideStep) {
+	if slices.ContainsFunc(waiting, func(t *TaskRecord) bool { return s.steps.awaitsWorkOutside(t, s.tasks) }) {
 		return ""
 	}
 	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
 		x.round, waiting[0].ID)
 }
 
-// awaitsWorkOutsideStep reports whether a task depends on a live task outside its step, whose end can let it start.
-func (s *State) awaitsWorkOutsideStep(t *TaskRecord) bool {
+// awaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can let it start.
+func (l *stepStore) awaitsWorkOutside(t *TaskRecord, tasks taskTable) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
-		other := s.tasks.byID[id]
-		return other != nil && s.steps.of(other) != s.steps.of(t)
+		other := tasks.byID[id]
+		return other != nil && l.of(other) != l.of(t)
 	})
 }
 

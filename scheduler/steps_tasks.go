@@ -143,6 +143,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		if x.isLoop() {
 			x.lendOptions(t, s.Level)
 			x.followMessage(t)
+			x.countSprintedWaves(t, parent)
 			s.latecomers.keepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
@@ -289,6 +290,9 @@ func (s *State) leaveStep(t *TaskRecord) {
 	k.phase = arriving
 	s.steps.stepEvent(t, s.Clock)
 	s.steps.leaveStretch(x, t, s.Clock)
+	if k.inLoop && !t.isCell() && t.State == Succeeded {
+		s.steps.counts.Messages++
+	}
 	position, inGroup := x.positions[t.Namespace]
 	switch {
 	case k.void:

@@ -231,6 +231,7 @@ func newRequest(a *runner.Attempt) *request {
 	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job, subtaskBase: a.Assign.SubtaskBase, runAt: a.Assign.RunAt}
 	req.place = a.Place()
 	req.mayRenumber = a.Assign.MayRenumber
+	req.omitsJSON = a.Assign.MayAttachArguments // exact values have the same level
 	req.receivers = a.Assign.Receivers
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name
@@ -267,6 +268,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.strict = a.JobSpec.GetStrict() && !kinds.Of(a.JobSpec.GetKind(), a.JobSpec.GetHandler()).Has(kinds.Code)
 	case wk.IsMessage:
 		req.call, req.inputs, req.encoded, req.message, req.strict = wk.Call, wk.Inputs, wk.Encoded, true, true
+		req.further = listLetters(a)
 	case wk.Set != nil:
 		req.set, req.value, req.strict = wk.Set.Key, wk.Set.Json, wk.Set.Strict
 	default:

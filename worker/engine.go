@@ -1,19 +1,25 @@
 package worker
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
+	"farm/internal/base/sys/gcpace"
 	"farm/internal/base/text"
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
 	"farm/internal/work/engines"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/namespace/live"
 	"farm/worker/internal/outcome"
@@ -40,17 +46,23 @@ type liveEngine struct {
 	programs map[string]*foldProgram
 
 	sources subtask.Sources // checks the subtasks of programs
+
+	// These fields serve answerAll.
+	nextLetter     func()
+	usedCheckpoint atomic.Bool
+	allocations    gcpace.AllocationCounter
 }
 
 // maxPrograms is the number of analysed programs after which a child discards all of them.
 const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
-	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}}
+	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextLetter: h.nextLetter}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers},
+		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers, OmitsJSON: e.omitsJSON},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
+			e.usedCheckpoint.Store(true)
 			_, err := h.checkpoint(ctx, input, data)
 			return err
 		},
@@ -79,7 +91,7 @@ func (e *liveEngine) update(d delta) error {
 
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request, e.current.whole = ctx, req, nil
-	resp := e.answer(ctx, req)
+	resp := e.answerAll(ctx, req)
 	resp.whole, resp.keeps = e.current.whole, e.namespace.HasDraft()
 	return resp
 }
@@ -87,6 +99,11 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 func (e *liveEngine) keepsNumbers() bool {
 	req := e.current.request
 	return req == nil || !req.mayRenumber
+}
+
+func (e *liveEngine) omitsJSON() bool {
+	req := e.current.request
+	return req != nil && req.omitsJSON
 }
 
 func (e *liveEngine) reportWhole(w changes.Whole) {
@@ -233,10 +250,16 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		if req.defaultEngine != "" && engines.RunsCell(m) {
 			m.Work.DefaultEngine = req.defaultEngine
 		}
+		if req.omitsJSON && lacksJSON(m.Work) { // an earlier worker needs it to convert an argument
+			m.Needs = kinds.WithLevel(m.Needs, feature.ExactValues.Level())
+		}
+		if i > 0 && slices.EqualFunc(x.Encoded, res.Submissions[i-1].Encoded, bytes.Equal) {
+			m.Work.Encoded = nil // see repeatsArguments
+		}
 		var b []byte
 		if err == nil {
-			if err = text.Check(m); err == nil {
-				b, err = proto.Marshal(m)
+			if b, err = proto.Marshal(m); err != nil {
+				err = cmp.Or(text.Check(m), err) // it is slow, but names the field
 			}
 		}
 		if err != nil {

@@ -23,25 +23,56 @@ import (
 // argumentBytes returns the size of the arguments of a message, and 0 for other tasks.
 func argumentBytes(s *api.Submit) (size int) {
 	if s.Work.IsMessage {
-		for _, b := range slices.Concat(s.Work.Inputs, s.Work.Encoded) {
+		for _, b := range s.Work.Inputs {
+			size += len(b)
+		}
+		for _, b := range s.Work.Encoded {
 			size += len(b)
 		}
 	}
 	return size
 }
 
+// lacksJSON reports whether an argument of a message has only its encoded form.
+func lacksJSON(w *api.Work) bool {
+	return w.IsMessage && slices.ContainsFunc(w.Inputs, func(j []byte) bool { return len(j) == 0 })
+}
+
+// maxMessageBytes is the greatest size of the arguments of all messages of a cell, as in package live.
+const maxMessageBytes = 256 << 20
+
+// repeatsArguments reports whether a message in a child's response has the encoded arguments of the subtask
+// before it. So a broadcast crosses the pipe once, and its messages share that memory.
+func repeatsArguments(w *api.Work) bool {
+	return w.IsMessage && len(w.Inputs) > 0 && len(w.Encoded) == 0
+}
+
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit into a report.
-func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) (chunks []chunk.Chunk, f *outcome.Failure) {
+func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+	return e.attachBeyond(in, subtasks, namespace.MaxSubmissionBytes)
+}
+
+// Attach implements agent.Attacher.
+func (e *cellExecutor) Attach(in *api.Assign, subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
+	chunks, f := e.attachBeyond(in, subtasks, bytes)
+	if f != nil {
+		return nil, runner.TaskError{Failure: f}
+	}
+	return chunks, nil
+}
+
+// attachBeyond is attachArguments for a report with room for so many bytes of subtasks.
+func (e *cellExecutor) attachBeyond(in *api.Assign, subtasks []*api.Submit, room int) (chunks []chunk.Chunk, f *outcome.Failure) {
 	size := 0
 	for _, s := range subtasks {
 		size += proto.Size(s)
 	}
-	if size <= namespace.MaxSubmissionBytes {
+	if size <= room {
 		return nil, nil
 	}
 	largestFirst := func(a, b *api.Submit) int { return cmp.Compare(argumentBytes(b), argumentBytes(a)) }
 	for _, s := range slices.SortedStableFunc(slices.Values(subtasks), largestFirst) {
-		if size <= namespace.MaxSubmissionBytes || argumentBytes(s) == 0 {
+		if size <= room || argumentBytes(s) == 0 {
 			break
 		}
 		if !in.MayAttachArguments || e.cfg.Parts == nil {

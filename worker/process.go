@@ -47,6 +47,7 @@ type process struct {
 	denied         []string        // confinement measures that the system denied, as "name: reason"
 	killsBefore    uint64          // result of memoryKills at the start
 	buf            []byte
+	gather         frame.Gather
 	checkpoints    subprocess.Relay
 	enterPhase     func(body []byte) error // answers framePhase
 }
@@ -180,8 +181,10 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	if err != nil {
 		return p.lackMemory(err, false)
 	}
-	req.place = p.places.Shorten(req.place)
-	b, err = frame.End(req.append(b))
+	req.place, req.announced = p.places.Shorten(req.place), 0
+	defer p.gather.Reset()
+	b = req.append(b, &p.gather)
+	parts, err := p.gather.End(b, 0)
 	if err != nil {
 		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
 	}
@@ -193,7 +196,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		return result{interruption: r}
 	}
 	req.place = p.places.Pass(req.place)
-	if n, err := p.writeRequest(req.large, b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if n, err := p.writeRequest(req.large, parts); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}
 	defer func() {
@@ -203,7 +206,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	}()
 	asked := false
 	for {
-		resp, err := p.awaitResponse(progress)
+		resp, err := p.awaitResponse(req, progress)
 		switch {
 		case err == nil:
 			p.meter.Allocated(resp.allocated)
@@ -229,7 +232,7 @@ func (p *process) requestStop() {
 }
 
 // awaitResponse reads frames up to the response.
-func (p *process) awaitResponse(progress func(body []byte) error) (*response, error) {
+func (p *process) awaitResponse(req *request, progress func(body []byte) error) (*response, error) {
 	for {
 		t, body, reserved, err := p.link.Read(p.maxResponse, p.responseMemory)
 		if err != nil {
@@ -247,6 +250,10 @@ func (p *process) awaitResponse(progress func(body []byte) error) (*response, er
 		switch t {
 		case frameNextInput:
 			p.link.NextInput()
+		case frameNextLetter:
+			if err := p.beginLetter(req); err != nil {
+				return nil, err
+			}
 		case frameCheckpoint:
 			if err := p.checkpoints.Add(p.link, frameCheckpointReply, body); err != nil {
 				return nil, err

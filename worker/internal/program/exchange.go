@@ -79,6 +79,7 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 // always ends with an error.
 func (c *exchange) converse() (spent bool, err error) {
 	warm := c.ready
+	c.ignoresStops = false
 	if !warm {
 		if err := c.awaitReady(); err != nil {
 			return true, err
@@ -94,8 +95,11 @@ func (c *exchange) converse() (spent bool, err error) {
 	c.request.Number = c.requests
 	c.planYield()
 	b, err := subprocess.StartRequest(c.buf, protocol.FrameRequest, c.requestBytes())
+	defer c.gather.Reset()
+	var parts [][]byte
 	if err == nil {
-		b, err = frame.End(c.request.Append(b))
+		b = c.request.AppendGathered(b, &c.gather)
+		parts, err = c.gather.End(b, 0)
 	}
 	if err != nil {
 		return true, &refusal{err: err}
@@ -110,11 +114,14 @@ func (c *exchange) converse() (spent bool, err error) {
 	} else if c.request.Job != "" { // each input of a job has its own timeout
 		restarts = len(c.request.Inputs) - 1
 	}
+	if c.method != nil {
+		restarts = max(restarts, len(c.request.Method.Further))
+	}
 	if c.link.Begin(limit, restarts) != subprocess.NotInterrupted {
 		return true, os.ErrDeadlineExceeded
 	}
 	c.places.Pass(c.request.Place)
-	if n, err := c.link.Write(b); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
+	if n, err := c.link.WriteAll(parts); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
 		return true, &refusal{err: errStale}
 	} else if err != nil {
 		return true, err
@@ -158,7 +165,7 @@ func (c *exchange) requestBytes() int {
 		n += len(d.JSON)
 	}
 	if m := c.request.Method; m != nil {
-		n += subprocess.BlobBytes(m.Arguments...)
+		n += frame.CopiedBytes(m.Arguments)
 	}
 	return n
 }
@@ -193,6 +200,7 @@ func (c *exchange) awaitReady() error {
 	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
 	c.canYield = len(r.Rest()) > 0 && r.Bool()
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
+	c.knowsLetters = len(r.Rest()) > 0 && r.Bool()
 	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {
@@ -290,7 +298,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
 	}
 	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
-	c.lingering = resp.Lingering
+	c.lingering, c.ignoresStops = resp.Lingering, resp.IgnoresStops
 	if len(resp.Results) < waiting {
 		c.subtasks.dropFrom(len(c.results.JSON))
 	}

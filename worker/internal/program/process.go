@@ -16,6 +16,7 @@ import (
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/run/sandbox/procfs"
+	"farm/internal/wire/frame"
 	"farm/internal/work/round"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -45,21 +46,24 @@ type process struct {
 	output  *subprocess.Output
 	meter   *subprocess.Meter
 
-	ready       bool              // it has sent its first frame
-	canYield    bool              // its runtime knows Request.YieldAfter
-	canKeep     bool              // its runtime knows Method.Keep
-	keeps       bool              // its fields have changes that it has not encoded, see draft.go
-	death       *subprocess.Death // nil while it lives
-	killed      bool              // a signal that the worker has not sent has ended it
-	killsBefore uint64            // result of confine.MemoryKills at its start
-	cpu         time.Duration     // its processor time up to which attempts have reported it
-	tidy        bool              // it claims that its folder needs no preparation for a task without input files
-	lingering   bool              // as in its last response
-	hidesTemp   bool              // it claims that TMPDIR lacks files of earlier calls
-	grown       bool              // its calls have left it with much memory
-	hasContext  bool              // it claims that its present call has a context
-	requests    uint64            // number of the last one
-	buf         []byte            // for requests
+	ready        bool              // it has sent its first frame
+	canYield     bool              // its runtime knows Request.YieldAfter
+	canKeep      bool              // its runtime knows Method.Keep
+	knowsLetters bool              // its runtime knows Method.Further
+	keeps        bool              // its fields have changes that it has not encoded, see draft.go
+	death        *subprocess.Death // nil while it lives
+	killed       bool              // a signal that the worker has not sent has ended it
+	killsBefore  uint64            // result of confine.MemoryKills at its start
+	cpu          time.Duration     // its processor time up to which attempts have reported it
+	tidy         bool              // it claims that its folder needs no preparation for a task without input files
+	lingering    bool              // as in its last response
+	ignoresStops bool              // as in the response of its present exchange
+	hidesTemp    bool              // it claims that TMPDIR lacks files of earlier calls
+	grown        bool              // its calls have left it with much memory
+	hasContext   bool              // it claims that its present call has a context
+	requests     uint64            // number of the last one
+	gather       frame.Gather      // for requests
+	buf          []byte            // for requests
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
 	fileBytes   int64                 // as in Config
@@ -92,7 +96,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
-		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true}
+		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true, ReadsSignals: true}
 	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{

@@ -44,9 +44,22 @@ type subtasks struct {
 	list          []*api.Submit
 	inputs        []int // for each of them, the index of the input whose call has submitted it
 	bytes         int
-	argumentBytes int           // of the messages
-	checking      time.Duration // that the checks of their source have taken
+	argumentBytes int                               // of the messages
+	checking      time.Duration                     // that the checks of their source have taken
+	posted        [protocol.MaxPostArguments][]byte // the last argument of a post in each position
 	ties
+
+	// After a further letter has begun, the fields above count only for that letter.
+	letter  string        // its task; empty before
+	earlier []*api.Submit // of the letters before it
+}
+
+// all returns the subtasks of all letters.
+func (s *subtasks) all() []*api.Submit {
+	if len(s.earlier) == 0 {
+		return s.list
+	}
+	return append(s.earlier, s.list...)
 }
 
 // fromOthersThan reports whether an input that has not failed has submitted a task.
@@ -102,25 +115,33 @@ func (x *execution) send(body []byte) (string, error) {
 	if len(r.Rest()) > 0 {
 		options = r.Bytes()
 	}
-	size := sizeOf(t.Encoded)
+	switch {
+	case count > namespace.DefaultMaxInputs:
+		err := &namespace.LimitError{What: "arguments of a message", Limit: namespace.DefaultMaxInputs, Got: int64(count)}
+		return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+	case outer.Done() != nil || r.Done() != nil || input != 0:
+		return "", frame.ErrInvalid
+	}
+	return x.acceptMessage(&t, options)
+}
+
+// acceptMessage is accept for a message. The options are as in addOptions.
+func (x *execution) acceptMessage(t *subtask.Task, options []byte) (string, error) {
+	s, size := &x.subtasks, sizeOf(t.Encoded)
 	s.argumentBytes += size
 	var err error
 	switch {
-	case count > namespace.DefaultMaxInputs:
-		err = &namespace.LimitError{What: "arguments of a message", Limit: namespace.DefaultMaxInputs, Got: int64(count)}
-	case outer.Done() != nil || r.Done() != nil || input != 0:
-		return "", frame.ErrInvalid
-	case t.Namespace == "" || t.Call == "" || !utf8.ValidString(t.Namespace+" "+t.Call):
+	case t.Namespace == "" || t.Call == "" || !utf8.ValidString(t.Namespace) || !utf8.ValidString(t.Call):
 		err = errors.New("a message needs the names of a namespace, and of a method or function")
 	case size > protocol.MaxArguments:
 		err = &namespace.LimitError{What: "bytes of a message", Limit: protocol.MaxArguments, Got: int64(size)}
 	case s.argumentBytes > maxMessageBytes:
 		err = &namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)}
 	default:
-		t.Inputs = make([]string, count)
+		t.Inputs = make([]string, len(t.Encoded))
 		var envelope protocol.Envelope
-		if err = addOptions(&t, &envelope, options); err == nil {
-			return x.accept(&t, envelope, 0)
+		if err = addOptions(t, &envelope, options); err == nil {
+			return x.accept(t, envelope, 0)
 		}
 	}
 	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
@@ -159,7 +180,7 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 	s := &x.subtasks
 	var request *api.Submit
 	var total int
-	submitter := subtask.Submitter{ID: x.attempt.Task, Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
+	submitter := subtask.Submitter{ID: cmp.Or(s.letter, x.attempt.Task), Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
 		Base: x.attempt.Assign.SubtaskBase, Submitted: len(s.list), CheckSource: x.checkSource}
 	submitter.SizeWith = func(next *namespace.Submission) (_ int, err error) {
 		request, err = subtask.Request(next)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/base/sys/headroom"
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"
@@ -46,10 +47,10 @@ func NewPipes(keep int) (_ *Pipes, err error) {
 		}
 	}
 	l := &Link{}
-	if l.requests, err = newPipe(ours[0]); err != nil {
+	if l.requests, err = quietpipe.Open(ours[0]); err != nil {
 		return nil, err
 	}
-	if l.responses, err = newPipe(ours[1]); err != nil {
+	if l.responses, err = quietpipe.Open(ours[1]); err != nil {
 		return nil, err
 	}
 	l.reader = bufio.NewReaderSize(l.responses, frame.ReadAhead)
@@ -94,10 +95,12 @@ const (
 // Link carries the frames between the worker and a child. An exchange is a request with all frames up to its response.
 // One goroutine reads; any goroutine can call Write and Interrupt.
 type Link struct {
-	requests  *pipe
-	responses *pipe
+	requests  *quietpipe.Pipe
+	responses *quietpipe.Pipe
 	reader    *bufio.Reader // reads from responses
 	writeMu   sync.Mutex    // orders the frames
+
+	requestsSize, responsesSize pipeSize
 
 	mu           sync.Mutex
 	interruption Interruption
@@ -229,10 +232,23 @@ func (l *Link) Write(b []byte) (int, error) {
 	return l.requests.Write(b)
 }
 
+// WriteAll sends a frame from a frame.Gather.
+func (l *Link) WriteAll(parts [][]byte) (int, error) {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	size := 0
+	for _, p := range parts {
+		size += len(p)
+	}
+	l.requestsSize.fit(l.requests.File, size)
+	return l.requests.WriteAll(parts)
+}
+
 // Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless budget is nil. The
 // caller must release the reserved bytes. After a *headroom.Error the link is unusable.
 func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, reserved int64, err error) {
 	t, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
+		l.responsesSize.fit(l.responses.File, n)
 		if n < outcome.LargeResponse {
 			return nil, nil
 		}
@@ -250,7 +266,11 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 
 // IsSilent reports whether the pipe from the child is open and empty. Any goroutine can call it.
 func (l *Link) IsSilent() (silent bool) {
-	err := l.responses.raw.Control(func(fd uintptr) {
+	raw, err := l.responses.SyscallConn()
+	if err != nil {
+		return false
+	}
+	err = raw.Control(func(fd uintptr) {
 		silent = allEmpty([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}})
 	})
 	return err == nil && silent
@@ -298,6 +318,8 @@ func (l *Link) Extend(waited time.Duration) {
 func (l *Link) Close() {
 	_ = l.requests.Close()
 	_ = l.responses.Close()
+	l.requestsSize.release()
+	l.responsesSize.release()
 }
 
 // DeathTimeout is the time that a child has to end after its link closed. On a busy machine, a dying child needs

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/work/wave"
 )
 
 // Key identifies an attempt.
@@ -50,6 +51,16 @@ type Attempt struct {
 	LacksMemory bool // the worker has refused it memory, so its task will probably start again
 	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
 
+	// InSprint means that the tracker has created the attempt for one wave, and that the leader does not know it. Nobody
+	// can watch its output. Its messages keep their arguments, however large, because most never enter a report.
+	InSprint bool
+	// Further has the letters that follow Work in a sprint. The executor may deliver the first ones in the same exchange
+	// with its process, and sets FurtherBegun to their number. It stops at a failure, which is therefore that of the
+	// last letter that it has begun. The timeout and all limits count for each letter.
+	Further      []wave.Letter
+	FurtherBegun int
+	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
+
 	execution    Execution // nil before the start
 	pool         *Pool     // nil before the start, and unless it is Pooled
 	report       Report
@@ -62,6 +73,9 @@ type Attempt struct {
 	uploadQueued bool       // the chunks are being uploaded, or wait for it
 	stopped      bool       // the leader has asked to stop it
 	saves        bool       // it has sent a checkpoint
+	standsIn     bool       // it waits, but counts as started because calls of its sprint run
+
+	saved *api.CheckpointRequest // the last checkpoint of a call in a sprint
 
 	readOf *readCopy // nil unless it is a read
 	abandonment

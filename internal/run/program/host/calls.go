@@ -15,9 +15,6 @@ import (
 const (
 	// inputInterval is the minimum time between two frames that announce an input, so that fast inputs need none.
 	inputInterval = 5 * time.Millisecond
-	// yieldInterval is the time after which the goroutine that reads requests calls the Go scheduler. Otherwise the
-	// runtime's monitor thread takes away its processor in each read, and uses much processor time itself.
-	yieldInterval = 5 * time.Millisecond
 	// maxStackLines is the number of positions in the error for a panic.
 	maxStackLines = 10
 )
@@ -56,9 +53,9 @@ type server struct {
 	folders     *snapshot // nil if the worker prepares them for the next call anyway
 	prepared    time.Time // when the last request with a prepared folder arrived
 	forOneCall  bool      // the worker prepares the folder again after this request
+	copiesAll   bool      // the user's code has got only copies of the data in this request
 	calls       int
 	allocations gcpace.AllocationCounter
-	lastYield   time.Time
 }
 
 func serveCalls() {
@@ -68,11 +65,9 @@ func serveCalls() {
 	s.allocations.Take()
 	worker.ready()
 	for {
-		if now := time.Now(); now.Sub(s.lastYield) > yieldInterval {
-			runtime.Gosched()
-			s.lastYield = now
-		}
+		s.copiesAll = false
 		s.answer(worker.nextRequest())
+		worker.endRequest(s.copiesAll)
 	}
 }
 
@@ -87,11 +82,13 @@ func (s *server) answer(req *protocol.Request) {
 			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(failure)}), true
 		}
 		worker.callMu.Lock() // no goroutine of the call may send a frame after the response
-		if !resp.Spent {     // otherwise such goroutines wait for the end of the process
+		worker.limitLastArguments()
+		if !resp.Spent { // otherwise such goroutines wait for the end of the process
 			current.Store(nil)
 			worker.callMu.Unlock()
 		}
-		resp.Allocated = s.allocations.Take()
+		resp.IgnoresStops = setting.ReadsSignals && ignoresStops()
+		resp.Allocated += s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()
 	if req.Method != nil && answerMethod != nil {

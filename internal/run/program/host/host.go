@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
@@ -45,7 +46,7 @@ func init() {
 	_ = os.Unsetenv(protocol.Variable)
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
 	debug.SetMaxStack(setting.StackBytes)
-	worker = &connection{in: bufio.NewReaderSize(os.NewFile(protocol.RequestFD, "requests"), frame.ReadAhead), out: os.NewFile(protocol.ResponseFD, "responses")}
+	worker = &connection{in: bufio.NewReaderSize(quietpipe.NewReader(protocol.RequestFD), frame.ReadAhead), out: quietpipe.NewWriter(protocol.ResponseFD)}
 	if setting.Main {
 		worker.ready()
 		current.Store(&Task{Request: worker.nextRequest()})
@@ -87,9 +88,16 @@ type connection struct {
 	in     *bufio.Reader
 	places round.Pipe
 
+	lastArguments [protocol.MaxPostArguments]lastArgument // callMu guards them
+
+	// Only the goroutine that reads requests uses these fields.
+	request []byte // body of the present request
+	spare   []byte // body of an earlier one, to which nothing refers
+
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
-	out          *os.File
+	out          *quietpipe.Writer
 	buf          []byte // has the frames that wait for the next one
+	gather       frame.Gather
 	lastProgress time.Time
 }
 
@@ -104,14 +112,14 @@ func lost(err error) {
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		const canYield, canKeep = true, true
+		const canYield, canKeep, knowsLetters = true, true, true
 		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
-		return wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
+		return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, canYield), canKeep), knowsLetters)
 	})
 }
 
-func (c *connection) read(want byte) []byte {
-	t, body, err := frame.Read(c.in, frame.MaxBytes)
+func (c *connection) read(want byte, buf []byte) []byte {
+	t, body, err := frame.ReadTrusted(c.in, buf)
 	if err == nil && t != want {
 		err = frame.ErrInvalid
 	}
@@ -122,12 +130,24 @@ func (c *connection) read(want byte) []byte {
 }
 
 func (c *connection) nextRequest() *protocol.Request {
-	r, err := protocol.ReadRequest(c.read(protocol.FrameRequest))
+	c.request = c.read(protocol.FrameRequest, c.spare)
+	if cap(c.request) >= cap(c.spare) { // it has the memory of the spare one, or would replace it
+		c.spare = nil
+	}
+	r, err := protocol.ReadRequest(c.request)
 	if err != nil {
 		lost(err)
 	}
 	r.Place = c.places.Pass(r.Place)
 	return r
+}
+
+// endRequest lets go of the present request. The next one reuses its memory if nothing refers to it.
+func (c *connection) endRequest(isUnused bool) {
+	if isUnused && c.spare == nil && cap(c.request) <= maxReusedBytes {
+		c.spare = c.request
+	}
+	c.request = nil
 }
 
 func (c *connection) send(t byte, body func([]byte) []byte) {
@@ -151,18 +171,19 @@ func (c *connection) sendSoon(t byte, body func([]byte) []byte) {
 	}
 }
 
-// sendWithoutCopy sends a frame that ends with a large value.
-func (c *connection) sendWithoutCopy(t byte, head func([]byte) []byte, value []byte) {
+// sendGathered is like sendSoon, for a frame with large byte slices.
+func (c *connection) sendGathered(t byte, body func([]byte, *frame.Gather) []byte) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
+	defer c.gather.Reset()
 	start := len(c.buf)
-	c.buf = head(frame.Start(c.buf, t))
-	if _, err := frame.EndBefore(c.buf[start:], len(value)); err != nil {
+	c.buf = body(frame.Start(c.buf, t), &c.gather)
+	parts, err := c.gather.End(c.buf, start)
+	if err != nil {
 		lost(err)
 	}
-	c.flush()
-	if _, err := c.out.Write(value); err != nil {
-		lost(err)
+	if len(parts) > 1 || len(c.buf) > maxWaitingPosts {
+		c.written(c.out.WriteAll(parts))
 	}
 }
 
@@ -174,8 +195,11 @@ func (c *connection) add(t byte, body func([]byte) []byte) {
 	}
 }
 
-func (c *connection) flush() {
-	if _, err := c.out.Write(c.buf); err != nil {
+func (c *connection) flush() { c.written(c.out.Write(c.buf)) }
+
+// written follows a write of all waiting frames.
+func (c *connection) written(_ int, err error) {
+	if err != nil {
 		lost(err)
 	}
 	c.buf = c.buf[:0]
@@ -192,7 +216,7 @@ func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
 
 // reply reads a reply. The caller must hold callMu.
 func (c *connection) reply() ([]byte, error) {
-	r := wire.NewReader(c.read(protocol.FrameReply))
+	r := wire.NewReader(c.read(protocol.FrameReply, nil))
 	if message := r.String(); message != "" {
 		return nil, errors.New(message)
 	}

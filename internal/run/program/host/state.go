@@ -259,7 +259,7 @@ func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 	}
 	s.units[u.Names[0]] = u
 	if len(change.Data) > frame.MaxKeptBuffer {
-		worker.sendWithoutCopy(protocol.FrameStore, change.AppendHead, change.Data)
+		worker.sendGathered(protocol.FrameStore, change.Gather)
 	} else {
 		worker.sendSoon(protocol.FrameStore, change.Append)
 	}

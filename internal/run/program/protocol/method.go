@@ -44,6 +44,9 @@ type Method struct {
 	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure itself.
 	Collect bool
 
+	Posts   Posts
+	Further []Letter // they need Exact
+
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool
 	IsRequest bool
@@ -54,14 +57,14 @@ type Method struct {
 const methodMark = 1
 
 // append encodes a method, which can be nil.
-func (m *Method) append(b []byte) []byte {
+func (m *Method) append(b []byte, g *frame.Gather) []byte {
 	if m == nil {
 		return b
 	}
 	b = append(b, methodMark)
 	b = wire.AppendBool(wire.AppendString(b, m.Namespace), m.Current)
 	b = wire.AppendBool(wire.AppendUint(b, uint64(m.ValueBytes)), m.Exact)
-	return frame.AppendBlobs(b, m.Arguments)
+	return g.AppendBlobs(b, m.Arguments)
 }
 
 func readMethod(in *wire.Reader) *Method {
@@ -166,10 +169,10 @@ type Change struct {
 }
 
 // Append appends the body of the frame.
-func (c Change) Append(b []byte) []byte { return append(c.AppendHead(b), c.Data...) }
+func (c Change) Append(b []byte) []byte { return c.Gather(b, nil) }
 
-// AppendHead is like Append, but leaves out the bytes of Data, with which the frame ends.
-func (c Change) AppendHead(b []byte) []byte {
+// Gather is like Append, but leaves large Data to g, which can be nil.
+func (c Change) Gather(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendUint(frame.AppendStrings(b, c.Unit), uint64(len(c.Patch)))
 	// A buffer that grows edit by edit would leave four times its size as garbage.
 	b = slices.Grow(b, c.Patch.NewBytes()+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
@@ -177,7 +180,7 @@ func (c Change) AppendHead(b []byte) []byte {
 		b = wire.AppendUint(wire.AppendUint(b, uint64(e.From)), uint64(e.To))
 		b = wire.AppendBytes(b, e.Bytes)
 	}
-	return wire.AppendUint(b, uint64(len(c.Data)))
+	return g.AppendBytes(b, c.Data)
 }
 
 // ReadChange is the opposite of Append.

@@ -10,6 +10,7 @@ package protocol
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,8 +20,8 @@ import (
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
-// then another true if it knows Method.Object, a third if it knows Request.YieldAfter, and a fourth if it
-// knows Method.Keep and Method.Encode.
+// then another true if it knows Method.Object, a third if it knows Request.YieldAfter, a fourth if it
+// knows Method.Keep and Method.Encode, and a fifth if it knows Method.Further.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -65,6 +66,11 @@ const (
 	FrameCancelTimer = 17
 	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
 	FrameVote = 18
+	// FramePost has the namespace, the function and the arguments of a message. Each argument is false and its bytes, or
+	// true if it repeats the last one that the call has posted in this position. There is no reply. It needs Method.Posts.
+	FramePost = 19
+	// FrameNextLetter says that the next one of Method.Further begins. There is no reply.
+	FrameNextLetter = 20
 )
 
 // Events in FrameTemp.
@@ -114,18 +120,21 @@ type Setting struct {
 	Memory int64
 	// Borrows reports whether the worker reads Response.Lendable.
 	Borrows bool
+	// ReadsSignals reports whether the worker reads Response.IgnoresStops.
+	ReadsSignals bool
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
-	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory, s.Borrows)
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory, s.Borrows,
+		s.ReadsSignals)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
 	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
-		&s.Borrows)
+		&s.Borrows, &s.ReadsSignals)
 	return s, n >= required
 }
 
@@ -173,7 +182,10 @@ type Request struct {
 }
 
 // Append appends the body of the frame.
-func (r *Request) Append(b []byte) []byte {
+func (r *Request) Append(b []byte) []byte { return r.AppendGathered(b, nil) }
+
+// AppendGathered is like Append, but leaves large arguments to g.
+func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, r.Number), r.Task), r.Job)
 	b = wire.AppendInt(wire.AppendUint(b, uint64(r.Attempt)), r.ScheduledFor)
 	b = frame.AppendMap(b, r.Args, wire.AppendString)
@@ -184,7 +196,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
-	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
+	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b, g)))
 	b = r.Method.appendTies(b)
 	if r.Place.Round > 0 {
 		b = r.Place.Append(append(b, placeMark))
@@ -192,7 +204,8 @@ func (r *Request) Append(b []byte) []byte {
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
-	return r.Method.appendDraft(r.Method.appendRead(b))
+	b = r.Method.appendDraft(r.Method.appendRead(b))
+	return r.Method.appendFurther(r.Method.appendPosts(b), g)
 }
 
 // yieldMark begins Request.YieldAfter.
@@ -259,6 +272,10 @@ func ReadRequest(body []byte) (*Request, error) {
 	if r.Method != nil {
 		r.Method.Read = skipMark(in, readMark)
 		r.Method.readDraft(in)
+		if skipMark(in, postsMark) {
+			r.Method.Posts = readPosts(in)
+		}
+		r.Method.readFurther(in)
 	}
 	return r, in.Err()
 }
@@ -289,6 +306,8 @@ type Response struct {
 	// Lendable reports whether the receiver of a method has only stored fields, so that reads and
 	// calls can share it. It needs Setting.Borrows. The programs of earlier releases never set it.
 	Lendable bool
+	// IgnoresStops reports that the process ignores SIGHUP, SIGINT and SIGTERM. It needs Setting.ReadsSignals.
+	IgnoresStops bool
 }
 
 // Append appends the body of the frame.
@@ -299,14 +318,9 @@ func (r *Response) Append(b []byte) []byte {
 		x := &r.Results[i]
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
 	}
-	if r.Lingering || r.Answer || r.Lendable { // an earlier worker refuses further fields
-		b = wire.AppendBool(b, r.Lingering)
-	}
-	if r.Answer || r.Lendable {
-		b = wire.AppendBool(b, r.Answer)
-	}
-	if r.Lendable {
-		b = wire.AppendBool(b, true)
+	flags := []bool{r.Lingering, r.Answer, r.Lendable, r.IgnoresStops}
+	for ; slices.Contains(flags, true); flags = flags[1:] { // an earlier worker refuses further fields
+		b = wire.AppendBool(b, flags[0])
 	}
 	return b
 }
@@ -326,5 +340,6 @@ func ReadResponse(body []byte, most int) (*Response, error) {
 	r.Lingering = len(in.Rest()) > 0 && in.Bool()
 	r.Answer = len(in.Rest()) > 0 && in.Bool()
 	r.Lendable = len(in.Rest()) > 0 && in.Bool()
+	r.IgnoresStops = len(in.Rest()) > 0 && in.Bool()
 	return r, in.Done()
 }

@@ -1,4 +1,4 @@
-package subprocess
+package quietpipe
 
 import (
 	"bytes"
@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-func pipes(t *testing.T) (r, w *pipe) {
+func pipes(t *testing.T) (r, w *Pipe) {
 	t.Helper()
 	a, b, err := os.Pipe()
 	if err == nil {
-		r, err = newPipe(a)
+		r, err = Open(a)
 	}
 	if err == nil {
-		w, err = newPipe(b)
+		w, err = Open(b)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { CloseAll(a, b) })
+	t.Cleanup(func() { _, _ = a.Close(), b.Close() })
 	return r, w
 }
 
@@ -64,5 +64,23 @@ func TestPipeDeadline(t *testing.T) {
 	_ = w.SetWriteDeadline(time.Time{})
 	if n, err := w.Write([]byte{1}); n != 0 || !errors.Is(err, syscall.EPIPE) {
 		t.Errorf("%d written, %v", n, err)
+	}
+}
+
+func TestWriteAll(t *testing.T) {
+	r, w := pipes(t)
+	var parts [][]byte
+	for i := range 100 { // some are empty, and some exceed the pipe
+		parts = append(parts, bytes.Repeat([]byte{byte(i)}, i%4*i*i*7))
+	}
+	sent := bytes.Join(parts, nil)
+	go func() {
+		if n, err := w.WriteAll(parts); n != len(sent) || err != nil {
+			t.Errorf("%d written, %v", n, err)
+		}
+		_ = w.Close()
+	}()
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, sent) {
+		t.Errorf("%d bytes read, %v", len(got), err)
 	}
 }
