@@ -18,7 +18,7 @@ const (
 	ReadAhead     = 4 << 10   // what one read should request, enough for most frames
 	MaxKeptBuffer = 64 << 10  // the largest buffer that is reused for the next frame
 
-	headerBytes = 5        // the length and the type
+	headerBytes = 5       // the length and the type
 	firstRead   = 1 << 20 // allocated before more than the header has arrived
 )
 
