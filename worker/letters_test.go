@@ -56,7 +56,7 @@ func TestFurtherLettersEqualSingleOnes(t *testing.T) {
 				t.Errorf("%s, keeping %v: the effects differ", engine, mayKeep)
 			}
 		}
-		subtasks, f := decodeSubtasks(want.submitted, 1)
+		subtasks, f := decodeSubtasks(want.submitted, 1, namespace.DefaultMaxDelta)
 		if f != nil || &subtasks[0].Work.Encoded[1][0] != &subtasks[1].Work.Encoded[1][0] {
 			t.Errorf("%s: the messages of a broadcast share no memory: %v", engine, f)
 		}
