@@ -231,7 +231,7 @@ func newRequest(a *runner.Attempt) *request {
 	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job, subtaskBase: a.Assign.SubtaskBase, runAt: a.Assign.RunAt}
 	req.place = a.Place()
 	req.mayRenumber = a.Assign.MayRenumber
-	req.omitsJSON = a.Assign.MayAttachArguments // exact values have the same level
+	req.omitsJSON = a.Assign.MayRenumber // then the farm has no worker from before exact values
 	req.receivers = a.Assign.Receivers
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name

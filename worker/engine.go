@@ -250,7 +250,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		if req.defaultEngine != "" && engines.RunsCell(m) {
 			m.Work.DefaultEngine = req.defaultEngine
 		}
-		if req.omitsJSON && lacksJSON(m.Work) { // an earlier worker needs it to convert an argument
+		if req.omitsJSON && lacksJSON(m.Work) { // an earlier worker that joins later could not convert the argument
 			m.Needs = kinds.WithLevel(m.Needs, feature.ExactValues.Level())
 		}
 		if i > 0 && slices.EqualFunc(x.Encoded, res.Submissions[i-1].Encoded, bytes.Equal) {

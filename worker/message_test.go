@@ -20,7 +20,7 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 	for _, engine := range namespace.Engines() {
 		for i, c := range []struct {
 			argument, parameter string
-			hasLevel, hasJSON   bool
+			allAreNew, hasJSON  bool
 		}{
 			{"make([]float64, 100)", "[]float32", false, true},
 			{"make([]float64, 100)", "[]float32", true, false},
@@ -31,7 +31,7 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 			task := fmt.Sprint(engine, i)
 			source := `import ("farm"; "time"); type P struct{ X, Y float64 }; var _ time.Time; farm.Send("b", "F", ` + c.argument + ")"
 			in := withEngine(engine, l.inPrivate(task, source))
-			in.GetAssign().MayAttachArguments = c.hasLevel
+			in.GetAssign().MayAttachArguments, in.GetAssign().MayRenumber = true, c.allAreNew
 			l.send(in)
 			report := l.report(task, 1)
 			if len(report.Submits) != 1 {
