@@ -20,7 +20,7 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 	for _, engine := range namespace.Engines() {
 		for i, c := range []struct {
 			argument, parameter string
-			hasLevel, hasJSON   bool
+			allAreNew, hasJSON  bool
 		}{
 			{"make([]float64, 100)", "[]float32", false, true},
 			{"make([]float64, 100)", "[]float32", true, false},
@@ -31,7 +31,7 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 			task := fmt.Sprint(engine, i)
 			source := `import ("farm"; "time"); type P struct{ X, Y float64 }; var _ time.Time; farm.Send("b", "F", ` + c.argument + ")"
 			in := withEngine(engine, l.inPrivate(task, source))
-			in.GetAssign().MayAttachArguments = c.hasLevel
+			in.GetAssign().MayAttachArguments, in.GetAssign().MayRenumber = true, c.allAreNew
 			l.send(in)
 			report := l.report(task, 1)
 			if len(report.Submits) != 1 {
@@ -47,6 +47,19 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 			if o := l.report(task+"m", 1).Outcome; string(o.Value) != "100" {
 				t.Errorf("%s: the receiver has %v", task, o)
 			}
+		}
+	}
+}
+
+// The messages share one argument, so the test needs little memory.
+func TestBroadcastOfACellHasTheLimitOfItsChanges(t *testing.T) {
+	message := func(encoded ...[]byte) []byte {
+		return encode(&api.Submit{Work: &api.Work{IsMessage: true, Inputs: [][]byte{nil}, Encoded: encoded}})
+	}
+	for megabytes, fits := range map[int]bool{1024: true, 1025: false} {
+		submits := append([][]byte{message(make([]byte, 1<<20))}, slices.Repeat([][]byte{message()}, megabytes-1)...)
+		if _, f := decodeSubtasks(submits, 1, namespace.DefaultMaxDelta); (f == nil) != fits {
+			t.Errorf("%d MiB: %v", megabytes, f)
 		}
 	}
 }

@@ -120,7 +120,8 @@ func (a *Attempt) reportWithoutCode() Report {
 
 // keepKeeper completes the report of an attempt that has needed no process.
 func (a *Attempt) keepKeeper(r *Report) {
-	r.Process, r.Kept, r.Held = a.Keeper(), a.Keeper() != nil, a.Namespace.held
+	r.Process, r.Kept = a.Keeper(), a.Keeper() != nil
+	r.Held, r.Resident = a.Namespace.memory.held, a.Namespace.memory.resident
 }
 
 // gather finds the members that the first batch names, and reports whether all are here.
