@@ -15,6 +15,7 @@ type SprintInfo struct {
 	Last  uint64
 	Until int64
 
+	Stops         bool // a person waits for the end of the round
 	EndsWithRound bool
 	EndsWithWave  bool   // the farm would refuse or hold back the next calls
 	Lost          string // the cause for which the stretch is lost, or empty
@@ -32,7 +33,7 @@ func (s *State) Sprints(now int64) (list []SprintInfo) {
 		}
 		v := SprintInfo{Loop: x.id, Number: h.sprint.number, Group: x.group, Round: x.round, Told: h.sprint.told, Ended: h.isIn(reportingSprint)}
 		if !v.Ended {
-			v.Last, v.Until = x.rounds, h.dueAt()
+			v.Last, v.Until, v.Stops = x.rounds, h.dueAt(), x.stopping
 			v.EndsWithRound = x.stopping || s.obstacleToStretch(x) != noCause
 			v.EndsWithWave = !s.callsPassFreely(x)
 			s.holders.judgeSprint(x, &v, at)

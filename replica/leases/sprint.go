@@ -189,7 +189,8 @@ func (p *sprint) endWave(now time.Time) {
 		letters += min(h.local, maxWaveLetters+1) + uint64(len(h.letters))
 		copies += wave.SizeOf(h.letters)
 	}
-	mustEnd := p.exit.EndsWave() || p.EndsWithWave || p.table.isHeld || p.place.Wave == lastWave
+	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longWave // only tasks can be cancelled
+	mustEnd := p.exit.EndsWave() || p.EndsWithWave || p.table.isHeld || p.place.Wave == lastWave || delaysStop
 	isLastRound := p.exit == wave.AfterRound || votes == uint64(len(p.Group)) || p.isDue(now)
 	switch {
 	case mustEnd, letters == 0 && isLastRound:

@@ -135,6 +135,21 @@ func TestEndlessExchangeReturnsToTheLog(t *testing.T) {
 	s.wantEnd(fmt.Sprint("2.", scheduler.MaxMessageDepth-1), "")
 }
 
+// Each wave is short, so without this rule the round would have no task that a person could cancel.
+func TestLongRoundOfAStoppedLoopReturnsToTheLog(t *testing.T) {
+	s := newSprintScene(t)
+	s.answerAll(wave.Answer{Local: 1})
+	for range 2 {
+		s.wait(longWave - 1)
+		s.answer(0, wave.Answer{Local: 1})
+	}
+	s.wantSent("run 2.1, run 2.2, run 2.3 | |")
+	s.step(&scheduler.ChangeStep{ID: "l", Change: scheduler.StopStep})
+	s.review()
+	s.answer(0, wave.Answer{Local: 1})
+	s.wantEnd("2.3", "")
+}
+
 func noteWith(text string) wave.Note {
 	outcome, _ := proto.Marshal(&api.Outcome{Stdout: []byte(text)})
 	return wave.Note{Outcome: outcome}
