@@ -118,7 +118,8 @@ func (x *stepRecord) lossAroundSprint(t *TaskRecord, c *Complete, checked Result
 	if !x.reportsSprint(t) {
 		return ""
 	}
-	if checked.Code == Limit || c.Status == DraftLost {
+	lacksRoom := c.Status == DraftLost && c.Shortage != "" // the worker or the leader has found the report too large
+	if checked.Code == Limit || lacksRoom {
 		x.stretch.rest.skip(x.round)
 	}
 	if checked.Code == Limit {

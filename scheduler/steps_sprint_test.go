@@ -574,6 +574,18 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 	s.wantLosses(1, "did not fit into the log at once")
 }
 
+// A process that dies after an hour must not cost many hours of rounds in the log.
+func TestOnlyAShortageKeepsTheLostRoundsInTheLog(t *testing.T) {
+	for shortage, next := range map[string]uint64{"": 3, "too many messages": 26} {
+		s := newSprint(t)
+		s.endSprint(25, SprintEnd{Wave: 1})
+		c := s.reportIn("c0")
+		c.Status, c.Shortage = DraftLost, shortage
+		s.refused(c, Stale, "is lost")
+		s.wantSprintFrom(next)
+	}
+}
+
 func TestFullMemoryDoesNotHoldUpTheReportOfASprint(t *testing.T) {
 	s := newSprint(t)
 	s.do(&SetMemory{Bytes: 1, Node: "n1"})
