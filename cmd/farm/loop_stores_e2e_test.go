@@ -179,7 +179,7 @@ func TestCtrlCWaitsForTheStoreOfALocalFarm(t *testing.T) {
 		return runProcess(t, f.dir, "", "task", "show", "-o", "{{.running_round}}", "night").out == "5\n"
 	})
 	cmd.Process.Signal(os.Interrupt)
-	await(t, "the message", func() bool { return hasSaid("waiting until loop night has stored round 5") })
+	await(t, "the message", func() bool { return hasSaid("waiting until loop night has stored round 5 or a later one") })
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	await(t, "the end of the command", func() bool {

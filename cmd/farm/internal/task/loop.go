@@ -136,7 +136,7 @@ func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
 	case ctx.Err() == nil:
 		return ""
 	case awaited.AwaitsStore(ctx):
-		const text = "waiting until loop %s has stored round %d, because the local farm ends with this command; " +
+		const text = "waiting until loop %s has stored round %d or a later one, because the local farm ends with this command; " +
 			"a second Ctrl-C ends it at once, and drops the rounds after round %d"
 		return fmt.Sprintf(text, l.ID, l.RunningRound, l.Done)
 	}
