@@ -12,14 +12,18 @@ import (
 
 // importRow runs a map whose subtask adds a row to the table with the given name.
 func importRow(m *mixed, job, table string) {
+	startImport(m, job, table)
+	_, err := m.JobHandle(job).Wait(m.ctx)
+	m.must(err)
+}
+
+func startImport(m *mixed, job, table string) {
 	const source = `import "farm"
 func Import(table string) int {
 	farm.Submit(farm.Task{ID: table + "-row", InJob: true, Namespace: table, Source: "Insert()"})
 	return 0
 }`
 	_, err := m.Map(tasks.Map{ID: job, Source: source, Call: "Import"}, tasks.Values([]string{table})).Submit(m.ctx)
-	m.must(err)
-	_, err = m.JobHandle(job).Wait(m.ctx)
 	m.must(err)
 }
 
@@ -36,6 +40,28 @@ func finishRemovedRow(m *mixed, name string) string {
 	importRow(m, name+"-second", name+"-table")
 	return m.valueOf(name+"-table", "rows")
 }
+
+// beginCancelledRow cancels the subtask of a map, retries the job, and removes the task that has added the row.
+func beginCancelledRow(m *mixed, name string) {
+	table, job := name+"-cancelled-table", name+"-cancelled-first"
+	m.mustRun("exec", table, `rows := 0; func Insert() { rows++ }`)
+	m.holdBack(table)
+	startImport(m, job, table)
+	m.until("the map submits no subtask", func() bool {
+		_, err := m.Get(m.ctx, table+"-row")
+		return err == nil
+	})
+	m.mustRun("task", "cancel", table+"-row")
+	m.must(m.ResumeQueue(m.ctx, table))
+	_, err := m.JobHandle(job).Wait(m.ctx)
+	m.must(err)
+	m.mustRun("job", "retry", job)
+	_, err = m.JobHandle(job).Wait(m.ctx)
+	m.must(err)
+	m.mustRun("task", "remove", "--force", table+"-row/r1")
+}
+
+func finishCancelledRow(m *mixed, name string) string { return finishRemovedRow(m, name+"-cancelled") }
 
 const partyPackage = `package shop
 

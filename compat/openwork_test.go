@@ -63,6 +63,10 @@ var worksOfLevel11 = []changedWork{
 		before: "0", across: "1", after: "1",
 	},
 	{
+		what: "the rows of a second map after the retry of a cancelled subtask is removed", begin: beginCancelledRow, finish: finishCancelledRow,
+		before: "1", across: "2", after: "2",
+	},
+	{
 		what: "the answer to a request of a loop", begin: beginDeclinedRequest, finish: finishDeclinedRequest,
 		before: `"attempt 3"`, across: `"attempt 3"`, after: `"attempt 1"`,
 	},

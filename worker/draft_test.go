@@ -246,7 +246,7 @@ func TestReplacedArrayIsNoGrowth(t *testing.T) {
 
 // A cell that declares a variable leaves its draft in the worker's own process.
 func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 120*mib, 15*mib, newMemoryParts() })
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 100*mib, 15*mib, newMemoryParts() })
 	for _, name := range []string{"a", "b", "c"} {
 		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 10<<20)`)
 		if c := s.run(name, "list[0]++; declared := 1"); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
@@ -256,11 +256,15 @@ func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
 	if c := s.run("c", "list[0]++; another := 1"); c.Ending != api.Ending_SUCCESS {
 		t.Fatalf("the report is %v", c)
 	}
+	loaded := 0
 	s.eachChild(func(c *child) {
-		if c.namespace != nil && c.namespace.Name != "c" && c.supplement > 0 {
-			t.Errorf("an idle child has %d MiB for namespace %s", c.supplement/mib, c.namespace.Name)
+		if c.namespace != nil {
+			loaded++
 		}
 	})
+	if loaded == 3 {
+		t.Error("each namespace still has its child")
+	}
 	if c := s.run("a", "int(list[0])"); string(c.GetOutcome().GetValue()) != "2" {
 		t.Errorf("after the end of its child, the report is %v", c)
 	}

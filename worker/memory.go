@@ -284,7 +284,7 @@ func (e *cellExecutor) limitIdleMemory() {
 		free = e.Agent.FreeMemory()
 		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, 0) }
 	case taken > 0:
-		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, c.supplement) }
+		size = func(c *child) int64 { return max(c.process.meter.Growth(), c.supplement) }
 	}
 	for {
 		largest, held := e.largestIdle(size)

@@ -6,7 +6,7 @@ package attempts
 // anyway, wherever they are.
 //
 // For example, a node with --own-memory 1GiB has 341 MiB for pinned bytes. For 800 MiB of them, it
-// borrows about 480 MiB, and returns that after the store.
+// borrows about 480 MiB, and half as much again for garbage. It returns that after the store.
 
 // loanStep is the unit of a loan in bytes. Each change stops the process for a moment.
 const loanStep = 16 << 20
@@ -47,12 +47,17 @@ func (t *Tracker) TakenFromOffer() int64 {
 	return 0
 }
 
-// updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. A store
-// unpins a draft long before it leaves the process, so the loan falls only with the memory in use.
+// updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. It also
+// borrows for a further draft in each slot, because the changes of a task arrive before they count as pinned.
+//
+// A store unpins a draft long before it leaves the process, so the loan falls only with the memory in use.
 func (t *Tracker) updateLoan() {
 	d := &t.drafts
+	if d.pinned == 0 {
+		d.mostPinned = 0
+	}
 	beyondOwn := func(bytes int64) int64 { return max(bytes-t.Limits.Own+loanStep-1, 0) / loanStep * loanStep }
-	needed := beyondOwn(d.pinned + loanStep)
+	needed := beyondOwn(d.pinned + int64(t.slots)*d.mostPinned + loanStep)
 	inUse := min(d.borrowed, beyondOwn(t.MemoryBytes))
 	d.borrowed = min(max(needed, inUse), t.Limits.maxLoan)
 }

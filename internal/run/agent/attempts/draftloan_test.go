@@ -54,3 +54,15 @@ func TestPinnedDraftsTakeFromTheOfferWithoutALoan(t *testing.T) {
 		}
 	}
 }
+
+// The worker has four slots.
+func TestLoanPrecedesTheNextDrafts(t *testing.T) {
+	m := newMemoryTest(t)
+	m.Limits.Offered, m.Limits.Own = 1000*mib, 40*mib
+	m.Limits.AllowLoan(1<<30, "its machine")
+	m.pin("a1", 10*mib)
+	m.Evict(mib)
+	if got := m.Loan() / mib; got != 48 {
+		t.Errorf("the loan is %d MiB", got)
+	}
+}

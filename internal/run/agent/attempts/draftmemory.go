@@ -85,6 +85,7 @@ type draftMemory struct {
 	afterStores []*CachedNamespace
 	cacheBytes  int64 // as in the last call of Evict
 	borrowed    int64 // for pinned bytes beyond DraftLimits.Own
+	mostPinned  int64 // of one namespace, since the worker last had no pinned bytes
 
 	// The last stretch that the worker has given up for lack of memory.
 	lostStretch uint64

@@ -329,6 +329,7 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	drafted, absent := ns.measureDraft()
 	t.drafts.add(ns.countedDraft, -1)
 	t.drafts.add(drafted, 1)
+	t.drafts.mostPinned = max(t.drafts.mostPinned, drafted.pinned)
 	ns.countedDraft = drafted
 	n := ns.ItemBytes - absent + NamespaceBytes + int64(len(ns.Items))*64
 	t.MemoryBytes += n - ns.countedBytes
