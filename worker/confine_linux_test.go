@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/run/sandbox/confine"
 )
 
@@ -146,6 +147,7 @@ func probes() map[string]func() syscall.Errno {
 		"pidfd_send_signal":         call(unix.SYS_PIDFD_SEND_SIGNAL, 0, 0, 0, 0),
 		"signals by fcntl":          call(unix.SYS_FCNTL, responseFD, unix.F_SETOWN, self),
 		"ioctl":                     call(unix.SYS_IOCTL, 1, unix.TIOCSTI, 0),
+		"bytes in another pipe":     call(unix.SYS_IOCTL, responseFD, unix.TIOCINQ, 0),
 		"ptrace":                    call(unix.SYS_PTRACE, unix.PTRACE_PEEKTEXT, parent, 0, 0),
 		"read its memory":           call(unix.SYS_PROCESS_VM_READV, parent, 0, 0, 0, 0, 0),
 		"write its memory":          call(unix.SYS_PROCESS_VM_WRITEV, parent, 0, 0, 0, 0, 0),
@@ -206,6 +208,9 @@ func probeKernel(what string) string {
 	}
 	if _, _, errno := syscall.Syscall(unix.SYS_CLONE3, 0, 0, 0); errno != unix.ENOSYS {
 		wrong = append(wrong, "clone3: "+errnoName(errno))
+	}
+	if !quietpipe.IsEmpty(1) { // each exchange would have only one letter
+		wrong = append(wrong, "the child cannot see that it has no output")
 	}
 	slices.Sort(wrong)
 	return strings.Join(wrong, ", ")

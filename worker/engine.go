@@ -10,11 +10,13 @@ import (
 	"io"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/base/text"
+	"farm/internal/run/program/protocol"
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
 	"farm/internal/work/engines"
@@ -49,6 +51,7 @@ type liveEngine struct {
 
 	// These fields serve answerAll.
 	nextLetter     func()
+	mayBeginLetter func(began time.Time, allocated int64) bool
 	usedCheckpoint atomic.Bool
 	allocations    gcpace.AllocationCounter
 }
@@ -57,7 +60,7 @@ type liveEngine struct {
 const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
-	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextLetter: h.nextLetter}
+	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextLetter: h.nextLetter, mayBeginLetter: protocol.MayBeginLetter}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers, OmitsJSON: e.omitsJSON},

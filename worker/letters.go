@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"farm/internal/nsimport"
-	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"
@@ -84,17 +83,16 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	resp := e.answer(ctx, req)
 	for _, l := range req.further {
 		allocated += e.allocations.Take()
-		hasRoom := time.Since(began) < protocol.LettersTime && allocated < protocol.LettersAllocated
 		// The worker keeps checkpoints by attempt, so the next letter would load one that is not its own.
-		if !hasRoom || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
+		if !e.mayBeginLetter(began, allocated) || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
 			break
 		}
 		req.task, req.call, req.inputs, req.encoded, req.omitted = l.task, l.call, l.inputs, l.encoded, nil
 		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0 // a response has items or leaves a draft, but not both
 		e.nextLetter()
 		next := e.answer(ctx, req)
-		if next.failure != nil && next.failure.Kind == outcome.Incomplete && !next.retireChild {
-			resp.skipsLast = true
+		if next.failure != nil && next.failure.Kind == outcome.Incomplete { // the worker would repeat all letters
+			resp.skipsLast, resp.retireChild = true, next.retireChild
 			break
 		}
 		resp = next.after(resp)

@@ -4,6 +4,7 @@ import (
 	"io"
 	"reflect"
 	"testing"
+	"time"
 
 	"farm/namespace"
 	"farm/namespace/value"
@@ -26,7 +27,8 @@ func TestFurtherLettersEqualSingleOnes(t *testing.T) {
 	}
 	deliver := func(engine string, together, mayKeep bool) effects {
 		var req *request
-		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextLetter: func() { req.announced++ }})
+		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextLetter: func() { req.announced++ }}).(*liveEngine)
+		e.mayBeginLetter = func(time.Time, int64) bool { return true }
 		got := effects{items: e.run(t.Context(), &request{namespace: "s", source: source, engine: engine}).delta.Put}
 		add := func(resp *response) {
 			if resp.failure != nil {
@@ -45,6 +47,9 @@ func TestFurtherLettersEqualSingleOnes(t *testing.T) {
 				req.further = rest[1:]
 			}
 			add(e.run(t.Context(), req))
+			if req.announced != len(req.further) {
+				t.Errorf("%s, keeping %v: %d of %d further letters have begun", engine, mayKeep, req.announced, len(req.further))
+			}
 		}
 		add(e.run(t.Context(), &request{kind: encodeDraft, namespace: "s"}))
 		return got
@@ -56,7 +61,7 @@ func TestFurtherLettersEqualSingleOnes(t *testing.T) {
 				t.Errorf("%s, keeping %v: the effects differ", engine, mayKeep)
 			}
 		}
-		subtasks, f := decodeSubtasks(want.submitted, 1, namespace.DefaultMaxDelta)
+		subtasks, f := decodeSubtasks(want.submitted, 1)
 		if f != nil || &subtasks[0].Work.Encoded[1][0] != &subtasks[1].Work.Encoded[1][0] {
 			t.Errorf("%s: the messages of a broadcast share no memory: %v", engine, f)
 		}

@@ -38,6 +38,9 @@ func lacksJSON(w *api.Work) bool {
 	return w.IsMessage && slices.ContainsFunc(w.Inputs, func(j []byte) bool { return len(j) == 0 })
 }
 
+// maxMessageBytes is the greatest size of the arguments of all messages of a cell, as in package live.
+const maxMessageBytes = 256 << 20
+
 // repeatsArguments reports whether a message in a child's response has the encoded arguments of the subtask
 // before it. So a broadcast crosses the pipe once, and its messages share that memory.
 func repeatsArguments(w *api.Work) bool {

@@ -50,16 +50,3 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 		}
 	}
 }
-
-// The messages share one argument, so the test needs little memory.
-func TestBroadcastOfACellHasTheLimitOfItsChanges(t *testing.T) {
-	message := func(encoded ...[]byte) []byte {
-		return encode(&api.Submit{Work: &api.Work{IsMessage: true, Inputs: [][]byte{nil}, Encoded: encoded}})
-	}
-	for megabytes, fits := range map[int]bool{1024: true, 1025: false} {
-		submits := append([][]byte{message(make([]byte, 1<<20))}, slices.Repeat([][]byte{message()}, megabytes-1)...)
-		if _, f := decodeSubtasks(submits, 1, namespace.DefaultMaxDelta); (f == nil) != fits {
-			t.Errorf("%d MiB: %v", megabytes, f)
-		}
-	}
-}

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/base/text/advice"
 	"farm/internal/base/zones"
+	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/run/sandbox/procfs"
 	"farm/internal/run/sandbox/threadstack"
@@ -196,6 +197,9 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		return result{interruption: r}
 	}
 	req.place = p.places.Pass(req.place)
+	if len(req.further) > 0 {
+		p.output.Hold(protocol.LettersTime)
+	}
 	if n, err := p.writeRequest(req.large, parts); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}

@@ -223,7 +223,7 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 	if f := e.Stored.FillResults(o, &resp.results); f != nil {
 		return f
 	}
-	subtasks, f := decodeSubtasks(resp.submitted, 1+a.FurtherBegun, e.cfg.Limits.DeltaBytes)
+	subtasks, f := decodeSubtasks(resp.submitted, 1+a.FurtherBegun)
 	if f != nil {
 		return f
 	}
@@ -257,9 +257,9 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
 // decodeSubtasks returns the tasks that so many cells have submitted. It checks the limits again, because
-// the worker does not trust the child. The messages of each cell can have maxArguments bytes of arguments.
-func decodeSubtasks(submits [][]byte, cells int, maxArguments int64) (subtasks []*api.Submit, f *outcome.Failure) {
-	size, arguments := 0, int64(0)
+// the worker does not trust the child.
+func decodeSubtasks(submits [][]byte, cells int) (subtasks []*api.Submit, f *outcome.Failure) {
+	size, arguments := 0, 0
 	for i, b := range submits[:min(len(submits), cells*taskopts.MaxMessages)] {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
@@ -270,10 +270,10 @@ func decodeSubtasks(submits [][]byte, cells int, maxArguments int64) (subtasks [
 		if i > 0 && repeatsArguments(s.Work) {
 			s.Work.Encoded = subtasks[i-1].Work.Encoded
 		}
-		arguments += int64(argumentBytes(s))
+		arguments += argumentBytes(s)
 	}
-	if arguments > int64(cells)*maxArguments {
-		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the messages of the cell have %d bytes; the limit is %d", arguments, maxArguments)}
+	if arguments > cells*maxMessageBytes {
+		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the messages of the cell have %d bytes; the limit is %d", arguments, maxMessageBytes)}
 	}
 	if len(submits) > cells*taskopts.MaxMessages || size > cells*maxSubmits {
 		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, taskopts.MaxMessages, maxSubmits)}

@@ -24,8 +24,9 @@ func (x *execution) listLetters() []protocol.Letter {
 // offerLetters adds the letters to the request if its process can deliver them.
 func (c *exchange) offerLetters() {
 	c.attempt.FurtherBegun, c.request.Method.Further = 0, nil
-	if c.knowsLetters && !c.method.encodes {
+	if c.knowsLetters && !c.method.encodes && len(c.method.further) > 0 {
 		c.request.Method.Further = c.method.further
+		c.output.Hold(protocol.LettersTime)
 	}
 }
 

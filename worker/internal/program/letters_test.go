@@ -44,7 +44,7 @@ func (b inboxes) task(function string, args ...any) tasks.Task {
 	return tasks.Task{Source: fmt.Sprintf("%s(%q)", function, args[0])}
 }
 
-// loop runs four rounds, of which the third has letters. It returns the results of both members.
+// loop runs four rounds, of which the third has letters. It returns the results of both members, and then the output.
 func (b inboxes) loop(words string, storeEvery, timeout time.Duration) (results []string, err error) {
 	b.Helper()
 	name := "inbox" + tasks.NewID()
@@ -54,7 +54,7 @@ func (b inboxes) loop(words string, storeEvery, timeout time.Duration) (results 
 		b.must(err)
 	}
 	round := b.task("Round", words)
-	round.Timeout = timeout
+	round.ID, round.Timeout = name, timeout
 	if _, err := group.Step(b.Context(), round, tasks.StepOptions{Rounds: 4, StoreEvery: storeEvery}); err != nil {
 		return nil, err
 	}
@@ -64,6 +64,10 @@ func (b inboxes) loop(words string, storeEvery, timeout time.Duration) (results 
 		var result string
 		b.must(json.Unmarshal(info.Value, &result))
 		results = append(results, result)
+	}
+	for text, err := range b.LoopOutput(b.Context(), name, tasks.LoopOutputOptions{}) {
+		b.must(err)
+		results = append(results, fmt.Sprintf("%.20q of %d bytes", text.Text, len(text.Text)))
 	}
 	return results, nil
 }
@@ -83,6 +87,18 @@ func TestLettersEqualSingleMessages(t *testing.T) {
 	})
 }
 
+func TestEachLetterHasItsOwnOutput(t *testing.T) {
+	const words = "other:a other:print other:print other:flood other:print other:lines other:lines other:lines other:lines other:print"
+	eachInbox(t, func(t *testing.T, b inboxes) {
+		want, err := b.loop(words, 0, 0)
+		b.must(err)
+		got, err := b.loop(words, time.Hour, 0)
+		if len(want) < 2+9 || fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("got %q, %v; want %q", got, err, want)
+		}
+	})
+}
+
 func TestEachLetterHasItsOwnSubtasks(t *testing.T) {
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		got, err := b.loop("other:many other:many other:many", time.Hour, 0)
@@ -95,15 +111,25 @@ func TestEachLetterHasItsOwnSubtasks(t *testing.T) {
 
 func TestFailureNamesItsLetter(t *testing.T) {
 	eachInbox(t, func(t *testing.T, b inboxes) {
-		for word, want := range map[string]string{"panic": "on purpose", "exit": "exit", "hang": "2s"} {
-			var timeout time.Duration
-			if word == "hang" {
-				timeout = 2 * time.Second
-			}
-			_, err := b.loop("a b other:"+word+" c", time.Hour, timeout)
+		for word, want := range map[string]string{"panic": "on purpose", "exit": "exit"} {
+			_, err := b.loop("a b other:"+word+" c", time.Hour, 0)
 			if text := fmt.Sprint(err); !strings.Contains(text, "Other from ") || !strings.Contains(text, want) {
 				t.Errorf("%s: %v", word, err)
 			}
 		}
+	})
+}
+
+// On a slow machine, the timeout can end an earlier call. The test then tries a longer one.
+func TestTimeoutNamesItsLetter(t *testing.T) {
+	eachInbox(t, func(t *testing.T, b inboxes) {
+		var err error
+		for timeout := 250 * time.Millisecond; timeout < 2*time.Minute; timeout *= 4 {
+			_, err = b.loop("a b other:hang c", time.Hour, timeout)
+			if text := fmt.Sprint(err); strings.Contains(text, "Other from ") && strings.Contains(text, timeout.String()) {
+				return
+			}
+		}
+		t.Error(err)
 	})
 }

@@ -50,7 +50,7 @@ func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 	if started := len(c.Outcome.Results); started > 0 && batches.YieldAfter(r.Assign, r.Work) > 0 {
 		c.Unstarted = uint32(max(len(r.Work.Inputs)-started, 0))
 	}
-	report := attempts.Report{Complete: c, Chunks: r.storedLimits(f).Seal(c, r.Assign, f)}
+	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
 	if budget, n := r.base.Budget, r.Reserved; n > 0 {
 		report.Release = func() { budget.Release(n) }
 	}

@@ -82,6 +82,7 @@ type Output struct {
 	pipes   [2]*os.File
 	raw     [2]syscall.RawConn
 	polled  [2]unix.PollFd
+	hold    hold
 	readers sync.WaitGroup
 }
 
@@ -113,6 +114,10 @@ func (r *Output) read(i int) {
 func (r *Output) readAvailable(i, fd int) (end bool) {
 	for {
 		r.mu.Lock()
+		if !r.awaitEndOfHold() {
+			r.mu.Unlock()
+			return false
+		}
 		end, more := r.readOnce(i, fd)
 		r.mu.Unlock()
 		if !more {
@@ -332,6 +337,7 @@ func (r *Output) Resume(out OutputFunc, stdout, stderr Capture) {
 func (r *Output) End(dead bool) (stdout, stderr Capture) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.hold.end()
 	r.drain()
 	if c := &r.streams[1]; dead && c.crashMessage != nil {
 		c.crashMessage = plainCrash(c.crashMessage)

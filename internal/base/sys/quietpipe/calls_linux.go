@@ -91,3 +91,10 @@ func (c *calls) hasWaited() bool {
 
 // wakeMonitor makes a system call that the runtime knows about.
 func wakeMonitor() { _, _, _ = syscall.Syscall(syscall.SYS_GETPID, 0, 0, 0) }
+
+// IsEmpty reports whether a descriptor is an end of a pipe that certainly has no data.
+func IsEmpty(fd int) bool {
+	var unread int32
+	_, _, errno := syscall.RawSyscall(syscall.SYS_IOCTL, uintptr(fd), syscall.TIOCINQ, uintptr(unsafe.Pointer(&unread))) // FIONREAD
+	return errno == 0 && unread == 0
+}

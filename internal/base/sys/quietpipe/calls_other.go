@@ -21,3 +21,6 @@ func (p *Pipe) writeSome(parts [][]byte) (int, error) { return p.File.Write(part
 func (*Pipe) hasWaited() bool { return false }
 
 func wakeMonitor() {}
+
+// IsEmpty cannot be certain on this system.
+func IsEmpty(int) bool { return false }

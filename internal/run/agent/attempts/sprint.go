@@ -79,7 +79,7 @@ type member struct {
 	begun   int           // letters of the inbox that earlier calls have delivered
 	sent    []*api.Submit // all subtasks
 	letters []wave.Letter // the same subtasks, as far as they are letters
-	note    *api.Outcome  // nil if the journal wants nothing
+	notes   notes
 }
 
 // openingWait is the further time for which a task that opens a sprint waits for a slot. The scheduler has put its

@@ -516,15 +516,24 @@ func TestReportHasTheLastPart(t *testing.T) {
 	}
 }
 
-func TestOutputOfAWaveIsLimited(t *testing.T) {
+func TestWaveKeepsItsNewestOutput(t *testing.T) {
+	const size = maxNoteBytes/5 - 100
 	w := sprinting(t)
 	w.runParts(nil)
-	w.tell(w.batch(wave.Run, 5, 1, slices.Repeat([]wave.Letter{letterTo(0, "f")}, 5)...))
-	for range 5 {
-		w.endCall(w.startCall(), func(r *Report) { r.Outcome.Stdout = make([]byte, maxNotedOutput/3) })
+	b := w.batch(wave.Run, 5, 1, slices.Repeat([]wave.Letter{letterTo(0, "f")}, 7)...)
+	b.Room = 2 * maxNoteBytes
+	w.tell(b)
+	for i := range 7 {
+		w.endCall(w.startCall(), func(r *Report) { r.Outcome.Stdout = make([]byte, size+i) })
 	}
-	if o := outcomeIn(t, w.takeAnswer().Notes[0].Outcome); len(o.Stdout) != maxNotedOutput || !o.StdoutCut || o.StderrCut {
-		t.Errorf("the note has %d bytes, and cut is %t", len(o.Stdout), o.StdoutCut)
+	notes := w.takeAnswer().Notes
+	if len(notes) != 6 || !bytes.Contains(outcomeIn(t, notes[0].Outcome).Stderr, []byte("missing")) {
+		t.Fatalf("the answer has %d notes, or does not show the gap", len(notes))
+	}
+	for i, note := range notes[1:] {
+		if o := outcomeIn(t, note.Outcome); len(o.Stdout) != size+2+i || o.StdoutCut {
+			t.Errorf("note %d has %d bytes, and cut is %t", i+1, len(o.Stdout), o.StdoutCut)
+		}
 	}
 }
 

@@ -152,7 +152,7 @@ func (m *member) record(a *Attempt, r Report) {
 	isPart := s.at.Wave == 0
 	m.usage.Cpu += r.Usage.GetCpu()
 	m.usage.PeakMemory = max(m.usage.PeakMemory, r.Usage.GetPeakMemory())
-	m.addNote(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
+	m.notes.add(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
 	if !isPart {
 		m.begun += 1 + a.FurtherBegun
 		m.numbered += uint64(1 + a.FurtherBegun)

@@ -1,56 +1,69 @@
 package attempts
 
 import (
-	"cmp"
-
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 )
 
-// The journal of a loop wants the output of each call exactly once. Each member has one note for all its
-// calls in a wave. Usually the answer of the wave brings it. If the leader has ended the sprint without
-// that answer, the reporting task does.
+// The journal of a loop wants the output of each call exactly once. So each call with text has a note.
+// Usually the answer of the wave brings it. If the leader has ended the sprint without that answer, the
+// reporting task does.
 
 const (
-	// maxNotedOutput limits each stream of one member in one wave, in bytes. Both must fit into a report.
-	maxNotedOutput = 192 << 10
+	// maxNoteBytes limits the notes of one member in one wave. A journal keeps no more output than that.
+	maxNoteBytes = 2 << 20
+	// maxReportedNoteBytes limits the notes in a report, which must fit into an entry of the log.
+	maxReportedNoteBytes = 512 << 10
 	// maxNotedValue is one byte more than a journal keeps of a value, so the journal sees that it must cut.
 	maxNotedValue = 101
 )
+
+// notes has the encoded outcomes of the calls of one member in one wave.
+type notes struct {
+	list  [][]byte
+	bytes int
+	isCut bool // older ones are missing
+}
 
 func hasText(o *api.Outcome) bool {
 	return len(o.GetStdout())+len(o.GetStderr())+len(o.GetNotice())+len(o.GetDiscarded()) > 0
 }
 
-// addNote adds the outcome of a call, which can be nil, to the note of the wave.
-func (m *member) addNote(o *api.Outcome, withValue bool) {
+// add adds the outcome of a call, which can be nil, if the journal wants a part of it.
+func (n *notes) add(o *api.Outcome, withValue bool) {
 	withValue = withValue && len(o.GetValue())+len(o.GetValueShown()) > 0
 	if !withValue && !hasText(o) {
 		return
 	}
-	if m.note == nil {
-		m.note = &api.Outcome{}
-	}
-	n := m.note
-	n.Stdout, n.StdoutCut = addOutput(n.Stdout, n.StdoutCut, o.Stdout, o.StdoutCut)
-	n.Stderr, n.StderrCut = addOutput(n.Stderr, n.StderrCut, o.Stderr, o.StderrCut)
-	n.Notice, n.Discarded = cmp.Or(n.Notice, o.Notice), cmp.Or(n.Discarded, o.Discarded)
+	note := &api.Outcome{Stdout: o.Stdout, StdoutCut: o.StdoutCut, Stderr: o.Stderr, StderrCut: o.StderrCut, Notice: o.Notice, Discarded: o.Discarded}
 	if withValue {
-		n.Value, n.ValueShown = o.Value[:min(len(o.Value), maxNotedValue)], o.ValueShown[:min(len(o.ValueShown), maxNotedValue)]
+		note.Value, note.ValueShown = o.Value[:min(len(o.Value), maxNotedValue)], o.ValueShown[:min(len(o.ValueShown), maxNotedValue)]
+	}
+	encoded := encodeNote(note)
+	n.list, n.bytes = append(n.list, encoded), n.bytes+len(encoded)
+	n.limit(maxNoteBytes)
+}
+
+// limit drops the oldest notes beyond a size, but never the newest.
+func (n *notes) limit(bytes int) {
+	for n.bytes > bytes && len(n.list) > 1 {
+		n.bytes -= len(n.list[0])
+		n.list[0] = nil
+		n.list, n.isCut = n.list[1:], true
 	}
 }
 
-// addOutput appends the output of a further call if it fits, and reports whether anything is missing.
-func addOutput(kept []byte, keptIsCut bool, more []byte, moreIsCut bool) ([]byte, bool) {
-	if len(kept) > 0 && len(kept)+len(more) > maxNotedOutput {
-		return kept, true
+// all returns the notes. If some are missing, the first one says so.
+func (n *notes) all() [][]byte {
+	if !n.isCut {
+		return n.list
 	}
-	return append(kept, more...), keptIsCut || moreIsCut
+	gap := &api.Outcome{Stderr: []byte("farm: the output of earlier messages in this round is missing\n")}
+	return append([][]byte{encodeNote(gap)}, n.list...)
 }
 
-// encodedNote returns the note of the wave, which must exist.
-func (m *member) encodedNote() []byte {
-	encoded, _ := proto.Marshal(m.note) // its strings come from reports, so they are valid
+func encodeNote(o *api.Outcome) []byte {
+	encoded, _ := proto.Marshal(o) // its strings come from reports, so they are valid
 	return encoded
 }

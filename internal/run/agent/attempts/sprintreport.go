@@ -125,8 +125,9 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 	m.report = Report{}
 	t.leaveSprint(m)
 	r.Usage = &api.Usage{Cpu: m.usage.Cpu, PeakMemory: m.usage.PeakMemory}
-	if m.sprint.unheard && m.note != nil {
-		r.Notes = [][]byte{m.encodedNote()}
+	if m.sprint.unheard {
+		m.notes.limit(maxReportedNoteBytes)
+		r.Notes = m.notes.all()
 	}
 	if !m.failed {
 		r.Submits, r.VotesToStop = m.sent, m.voted

@@ -131,7 +131,7 @@ func (s *sprint) deliver(remote []wave.Letter) {
 func (s *sprint) forgetWave() {
 	s.local = 0
 	for _, m := range s.members {
-		m.sent, m.letters, m.note = emptied(m.sent), emptied(m.letters), nil
+		m.sent, m.letters, m.notes = emptied(m.sent), emptied(m.letters), notes{}
 	}
 }
 
@@ -160,13 +160,13 @@ func (t *Tracker) answerIfDone(s *sprint) {
 	outgoing := a.Letters
 	size := wave.SizeOf(outgoing)
 	for _, m := range s.members {
-		if m.note != nil {
-			note := wave.Note{Position: m.position, Outcome: m.encodedNote()}
+		for _, outcome := range m.notes.all() {
+			note := wave.Note{Position: m.position, Outcome: outcome}
 			a.Notes, size = append(a.Notes, note), size+note.Size()
 		}
 	}
 	switch {
-	case uint64(size) > s.room, len(outgoing) > wave.MaxLetters:
+	case uint64(size) > s.room, max(len(outgoing), len(a.Notes)) > wave.MaxLetters:
 		s.exitWith(wave.FullWave)
 	case t.Draining, t.shortageOf(t.drafts.open) != "":
 		s.exitWith(wave.AfterRound)

@@ -52,8 +52,7 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 	last := s.deliver(task, first)
 	for i := range req.Method.Further {
 		resp.Allocated += s.allocations.Take()
-		hasRoom := time.Since(began) < protocol.LettersTime && resp.Allocated < protocol.LettersAllocated
-		if !hasRoom || !s.hasLeftNothing(last) {
+		if !protocol.MayBeginLetter(began, resp.Allocated) || !s.hasLeftNothing(last) {
 			break
 		}
 		next := requestOf(req, &req.Method.Further[i])

@@ -3,6 +3,7 @@ package protocol
 import (
 	"time"
 
+	"farm/internal/base/sys/quietpipe"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 )
@@ -11,8 +12,18 @@ import (
 // get the slot, and only the last letter can be the cause if the process has used too much memory.
 const (
 	LettersTime      = 20 * time.Millisecond
-	LettersAllocated = 4 << 20 // bytes
+	lettersAllocated = 4 << 20 // bytes
 )
+
+// MayBeginLetter reports whether an exchange that has allocated so many bytes can have a further letter.
+//
+// It also ends after a letter that prints, so that all its output belongs to the last letter. For that the worker leaves
+// output in its pipe for LettersTime. If the pipes are empty and that time has not passed, nothing was printed.
+func MayBeginLetter(began time.Time, allocated int64) bool {
+	const stdout, stderr = 1, 2
+	hasNoOutput := quietpipe.IsEmpty(stdout) && quietpipe.IsEmpty(stderr) // before the look at the clock
+	return hasNoOutput && time.Since(began) < LettersTime && allocated < lettersAllocated
+}
 
 // Letter is a further message to the receiver of a request. The process can deliver the first ones, unless
 // the call before has failed or has left something behind. It sends FrameNextLetter before each of them.

@@ -54,6 +54,12 @@ func (b *Inbox) Take(word string, block []float64) {
 	case "file":
 		_, err := os.Stat("f")
 		b.Log += fmt.Sprint(err == nil, os.WriteFile("f", nil, 0o600))
+	case "print":
+		fmt.Print("no line break")
+	case "flood":
+		fmt.Print(strings.Repeat("a line\n", 30_000))
+	case "lines":
+		fmt.Print(strings.Repeat("a line\n", 7000))
 	case "vote":
 		farm.VoteToStop()
 	case "panic":
