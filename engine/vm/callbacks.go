@@ -12,7 +12,7 @@ import (
 
 // A callback is a call from native code into the program. Its operands arrive as registers of the VM
 // (CallWithWords), or as values of package reflect if they do not fit into the registers of the
-// processor (CallFromGo). The function inForeignGoroutine searches the stack for these two names.
+// processor (CallFromGo). The function isCallbackEntry knows these two names.
 
 // callback has the facts that all calls of one function need.
 type callback struct {
@@ -210,8 +210,8 @@ func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 		}
 		panic(stopPanic{})
 	}
-	if t.callbackNumber > int64(m.limits.Callbacks) {
-		t.run.fail(&ResourceError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
+	if limit := m.limits.Callbacks; t.callbackNumber > int64(limit) && isNestedDeeperThan(limit) {
+		t.run.fail(&ResourceError{What: "nested calls from compiled code into the program", Limit: int64(limit)})
 		panic(stopPanic{})
 	}
 	var deferPanic *panicking
@@ -235,22 +235,53 @@ type noCallerPanic struct{}
 // inForeignGoroutine reports whether native code has started this goroutine. For example, a
 // parallel algorithm does so for the function that it receives. A panic that leaves such a
 // goroutine would end the process. The function inspects the stack, which is slow, so only failed
-// calls use it.
+// calls and long waits use it.
 func inForeignGoroutine() bool {
+	outermost := ""
+	for name := range callerNames {
+		if strings.HasPrefix(name, "farm/engine/vm.") {
+			outermost = name
+		}
+	}
+	return isCallbackEntry(outermost)
+}
+
+// isNestedDeeperThan reports whether this goroutine is inside more callbacks than the limit. The
+// machine counts only the callbacks of all goroutines together, so the answer comes from the stack.
+func isNestedDeeperThan(limit int) bool {
+	var beyond [1]uintptr
+	if runtime.Callers(limit, beyond[:]) == 0 { // most stacks have too few frames
+		return false
+	}
+	depth := 0
+	for name := range callerNames {
+		if isCallbackEntry(name) {
+			depth++
+		}
+	}
+	return depth > limit
+}
+
+// isCallbackEntry reports whether native code enters the VM through the function with this name.
+func isCallbackEntry(name string) bool {
+	isEntry := strings.HasSuffix(name, ".CallFromGo") || strings.HasSuffix(name, ".CallWithWords")
+	return isEntry && strings.HasPrefix(name, "farm/engine/vm.")
+}
+
+// callerNames yields the functions on the stack of this goroutine, the innermost first.
+func callerNames(yield func(string) bool) {
 	pcs := make([]uintptr, 256)
 	n := runtime.Callers(2, pcs)
 	for n == len(pcs) {
 		pcs = make([]uintptr, 4*len(pcs))
 		n = runtime.Callers(2, pcs)
 	}
-	outermost := ""
 	frames := runtime.CallersFrames(pcs[:n])
 	for more := n > 0; more; {
 		var f runtime.Frame
 		f, more = frames.Next()
-		if strings.HasPrefix(f.Function, "farm/engine/vm.") {
-			outermost = f.Function
+		if !yield(f.Function) {
+			return
 		}
 	}
-	return strings.HasSuffix(outermost, ".CallFromGo") || strings.HasSuffix(outermost, ".CallWithWords")
 }

@@ -207,7 +207,7 @@ func (f *funcCompiler) compileDeferOrGo(mode callMode, stack ssa.Value, out, arg
 			d.nums = append(d.nums, rtype.Slice[uint64](rtype.Add(nregs, int(out.num)*8), int(size.num))...)
 		}
 		if mode == callGo {
-			t.machine.startGoroutine(t.run, d)
+			t.machine.startGoroutine(t.run, d, nil)
 			return
 		}
 		l := t.frames[t.top].deferredCalls()
@@ -218,30 +218,37 @@ func (f *funcCompiler) compileDeferOrGo(mode callMode, stack ssa.Value, out, arg
 	})
 }
 
-// startGoroutine executes a call in a new goroutine of the program.
-func (m *Machine) startGoroutine(r *run, d *deferred) {
+// startGoroutine executes a call in a new goroutine of the program. The goroutine then calls done,
+// unless done is nil or the call has failed.
+func (m *Machine) startGoroutine(r *run, d *deferred, done func()) {
 	r.goroutineStarted()
 	go func() {
 		defer r.goroutineEnded()
 		t := newThread(m, r)
-		defer func() {
-			if r := recover(); r != nil {
-				t.goroutinePanicked(r)
-			}
-		}()
-		t.placeArguments(d)
-		t.call(d.target)
+		hasEnded := r.guard(func() {
+			t.placeArguments(d)
+			t.call(d.target)
+		})
+		if hasEnded && done != nil {
+			r.guard(done)
+		}
 	}()
 }
 
-// goroutinePanicked ends the run, unless the goroutine ended because the run was stopped or because
-// it called runtime.Goexit.
-func (t *thread) goroutinePanicked(r any) {
-	switch r.(type) {
-	case stopPanic, goexitPanic:
-		return
-	}
-	t.run.fail(t.run.panicToError(r))
+// guard calls f, and makes its panic the error of the run. It reports whether f has returned or
+// called runtime.Goexit.
+func (r *run) guard(f func()) (hasEnded bool) {
+	defer func() {
+		switch x := recover().(type) {
+		case nil, goexitPanic:
+			hasEnded = true
+		case stopPanic:
+		default:
+			r.fail(r.panicToError(x))
+		}
+	}()
+	f()
+	return true
 }
 
 // funcTarget returns the function that a function value calls.

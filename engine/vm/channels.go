@@ -57,15 +57,18 @@ func (f *funcCompiler) compileSend(x *ssa.Send) {
 // waitForCase blocks until one of the cases can proceed. It ends the thread if the run is stopped.
 // timed reports whether a timer may send to one of the channels.
 func (t *thread) waitForCase(cases []reflect.SelectCase, timed bool) (int, reflect.Value, bool) {
-	if !timed && t.beginWait() {
-		defer t.endWait()
+	w := waiter{thread: t}
+	defer w.end()
+	if !timed {
+		w.begin()
 	}
-	cases = append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(t.run.stopped())})
-	i, v, ok := reflect.Select(cases)
-	if i == len(cases)-1 {
-		t.stopWhileWaiting()
+	for {
+		i, v, ok := reflect.Select(append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(w.alarm())}))
+		if i < len(cases) {
+			return i, v, ok
+		}
+		w.answerAlarm()
 	}
-	return i, v, ok
 }
 
 func (f *funcCompiler) compileReceive(dst regs, x *ssa.UnOp) {

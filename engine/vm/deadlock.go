@@ -18,10 +18,16 @@ import (
 // this, because the process has other goroutines. So the VM counts the goroutines that wait. If all
 // of them wait, it checks several times whether the whole process is idle, because a goroutine that
 // has been woken still counts as waiting until it runs.
+//
+// A callback can run in a goroutine that native code has started. Such a goroutine does not belong
+// to the program, and must not count. Only a slow look at the stack shows who has started a
+// goroutine, and most waits are short. So a callback counts at first, as a doubtful waiter. A check
+// that finds doubtful waiters wakes them, and each of them then looks at its own stack.
 
 // deadlockDetector detects that no goroutine of a run can continue.
 type deadlockDetector struct {
 	waiting       atomic.Int64  // goroutines that wait for other goroutines
+	doubtful      atomic.Int64  // the waiting callbacks that may not belong to the program
 	others        atomic.Int64  // goroutines of the program, without the first one
 	transitions   atomic.Uint64 // how many times a goroutine has started to wait, stopped waiting, or ended
 	firstReturned atomic.Bool   // the first goroutine has returned, so nobody waits for the others
@@ -41,21 +47,82 @@ const (
 // deadlockText is the message of the Go runtime for a deadlock.
 const deadlockText = "fatal error: all goroutines are asleep - deadlock!"
 
-// beginWait counts the goroutine as waiting. If it returns true, the caller must call endWait. It
-// returns false for a goroutine that native code has started, because such a goroutine does not
-// belong to the program.
-func (t *thread) beginWait() bool {
-	if t.isCallback && inForeignGoroutine() {
-		return false
-	}
-	t.run.waiting.Add(1)
-	t.run.waitersChanged()
-	return true
+// waiter is a thread during one wait.
+type waiter struct {
+	thread     *thread
+	counts     bool // it is part of deadlockDetector.waiting
+	isDoubtful bool // it is part of deadlockDetector.doubtful
 }
 
-func (t *thread) endWait() {
-	t.run.waiting.Add(-1)
-	t.run.transitions.Add(1)
+// begin counts the goroutine as waiting. A call of end must follow.
+func (w *waiter) begin() {
+	r := w.thread.run
+	w.counts, w.isDoubtful = true, w.thread.isCallback
+	if w.isDoubtful {
+		r.doubtful.Add(1)
+	}
+	r.waiting.Add(1)
+	r.waitersChanged()
+}
+
+// end stops counting the goroutine. A second call does nothing.
+func (w *waiter) end() {
+	r := w.thread.run
+	if w.counts {
+		r.waiting.Add(-1)
+		r.transitions.Add(1)
+	}
+	if w.isDoubtful {
+		r.doubtful.Add(-1)
+	}
+	w.counts, w.isDoubtful = false, false
+}
+
+// alarm returns a channel that must interrupt the wait. The caller must then call answerAlarm.
+func (w *waiter) alarm() <-chan struct{} {
+	if w.isDoubtful {
+		return w.thread.run.questioned()
+	}
+	return w.thread.run.stopped()
+}
+
+// answerAlarm ends the thread if the run is stopped. Otherwise it decides whether the goroutine
+// belongs to the program, and the caller continues to wait.
+func (w *waiter) answerAlarm() {
+	r := w.thread.run
+	switch {
+	case r.stop.Load():
+		w.thread.stopWhileWaiting()
+	case inForeignGoroutine():
+		w.end()
+	default:
+		w.isDoubtful = false
+		r.doubtful.Add(-1)
+	}
+}
+
+// questioned returns a channel that is closed by the next call of askDoubtful, or when the run is stopped.
+func (r *run) questioned() <-chan struct{} {
+	r.mu.Lock()
+	if r.question == nil {
+		r.question = make(chan struct{})
+	}
+	question := r.question
+	r.mu.Unlock()
+	if r.stop.Load() {
+		return r.stopped()
+	}
+	return question
+}
+
+// askDoubtful wakes the doubtful waiters.
+func (r *run) askDoubtful() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.question != nil {
+		close(r.question)
+		r.question = nil
+	}
 }
 
 // waitersChanged schedules a check if all goroutines wait. It must be called when a goroutine
@@ -96,6 +163,11 @@ func (r *run) checkDeadlock() {
 		return
 	}
 	moves, asleep := r.transitions.Load(), true
+	if r.doubtful.Load() > 0 {
+		r.askDoubtful()
+		time.AfterFunc(deadlockRecheck, r.checkDeadlock)
+		return
+	}
 	r.lockWaiters.Range(func(t, _ any) bool {
 		asleep = t.(*thread).lockTriedAt.Load() == moves
 		return asleep

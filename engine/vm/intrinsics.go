@@ -44,8 +44,8 @@ func init() {
 			t.wait(rtype.As[sync.WaitGroup](nonNilReceiver(pregs)).Wait)
 		}),
 		"(*sync.Cond).Wait":    sameForAll(func(t *thread, pregs, _ rtype.Pointer) { t.wait(rtype.As[sync.Cond](nonNilReceiver(pregs)).Wait) }),
-		"(*sync.WaitGroup).Go": sameForAll(waitGroupGo),
-		"time.AfterFunc":       sameForAll(afterFunc),
+		"(*sync.WaitGroup).Go": waitGroupGo,
+		"time.AfterFunc":       afterFunc,
 
 		"context.WithTimeout":       withDeadline,
 		"context.WithTimeoutCause":  withDeadline,
@@ -158,6 +158,10 @@ func sleep(t *thread, _, nregs rtype.Pointer) {
 // lockOrStop tries repeatedly to get a lock. It does not use the blocking methods of package sync,
 // because nothing can stop a goroutine that waits in them.
 func (t *thread) lockOrStop(try func() bool) {
+	if try() {
+		return
+	}
+	w := waiter{thread: t}
 	for i := 0; ; i++ {
 		moves := t.run.transitions.Load()
 		if try() {
@@ -169,74 +173,85 @@ func (t *thread) lockOrStop(try func() bool) {
 			runtime.Gosched()
 			continue
 		}
-		if i == 20 && t.beginWait() {
+		if i == 20 {
+			w.begin()
 			t.run.lockWaiters.Store(t, nil)
 			defer t.run.lockWaiters.Delete(t)
-			defer t.endWait()
+			defer w.end()
 		}
 		x := time.NewTimer(min(time.Microsecond<<min(i-20, 10), time.Millisecond))
 		select {
 		case <-x.C:
-		case <-t.run.stopped():
+		case <-w.alarm():
 			x.Stop()
-			t.stopWhileWaiting()
+			w.answerAlarm()
 		}
 	}
 }
 
-// waitOrStop calls a blocking function in a new goroutine. If the run is stopped, it leaves that
+// wait calls a blocking function in a new goroutine. If the run is stopped, it leaves that
 // goroutine behind.
 func (t *thread) wait(wait func()) {
-	if t.beginWait() {
-		defer t.endWait()
-	}
+	w := waiter{thread: t}
+	w.begin()
+	defer w.end()
 	done := make(chan any, 1)
 	go func() {
 		defer func() { done <- recover() }()
 		wait()
 	}()
-	select {
-	case r := <-done:
-		if r != nil {
-			panic(r)
-		}
-	case <-t.run.stopped():
-		t.stopWhileWaiting()
-	}
-}
-
-// goroutineFunc converts a function value to a func() for a new goroutine. If the function panics,
-// the run ends with that error. The goroutine counts from now on, so the result must be called.
-func (t *thread) goroutineFunc(p rtype.Pointer) func() {
-	fn := *rtype.As[func()](rtype.PointerTo(&p))
-	m, run := t.machine, t.run
-	run.goroutineStarted()
-	return func() {
-		defer run.goroutineEnded()
-		defer func() {
-			if r := recover(); r != nil {
-				(&thread{machine: m, run: run}).goroutinePanicked(r)
+	for {
+		select {
+		case r := <-done:
+			if r != nil {
+				panic(r)
 			}
-		}()
-		fn()
+			return
+		case <-w.alarm():
+			w.answerAlarm()
+		}
 	}
 }
 
-// timerFunc is like goroutineFunc, but the result need not be called: its goroutine counts only
-// during the call.
-func (t *thread) timerFunc(p rtype.Pointer) func() {
-	return func() { t.goroutineFunc(p)() }
+// callOfParameter returns a function that prepares the call of a func() for a new goroutine. That
+// func() is the last parameter of fn, and lies in the first pointer register.
+func callOfParameter(m *Machine, fn *ssa.Function) func(t *thread, pregs rtype.Pointer) *deferred {
+	params := fn.Signature.Params()
+	ft := m.typeOf(params.At(params.Len() - 1).Type())
+	return func(t *thread, pregs rtype.Pointer) *deferred {
+		p := *rtype.At[rtype.Pointer](pregs, 0)
+		if p == nil { // the new goroutine must panic, not its creator
+			return &deferred{target: target{code: nilFuncCode}}
+		}
+		return &deferred{target: t.funcTarget(ft, p)}
+	}
 }
 
-func waitGroupGo(t *thread, pregs, _ rtype.Pointer) {
-	rtype.As[sync.WaitGroup](*rtype.At[rtype.Pointer](pregs, 8)).Go(t.goroutineFunc(*rtype.At[rtype.Pointer](pregs, 0)))
+// waitGroupGo implements WaitGroup.Go like a go statement.
+func waitGroupGo(m *Machine, fn *ssa.Function) nativeFunc {
+	prepare := callOfParameter(m, fn)
+	return func(t *thread, pregs, _ rtype.Pointer) {
+		call := prepare(t, pregs)
+		group := rtype.As[sync.WaitGroup](nonNilReceiver(rtype.Add(pregs, 8)))
+		group.Add(1)
+		m.startGoroutine(t.run, call, group.Done)
+	}
 }
 
-func afterFunc(t *thread, pregs, nregs rtype.Pointer) {
-	t.run.mapUses.Store(sharedMapUses())
-	t.run.timers.Add(1) // for ever, because the program can reset the timer at any time
-	x := time.AfterFunc(time.Duration(*rtype.At[int64](nregs, 0)), t.timerFunc(*rtype.At[rtype.Pointer](pregs, 0)))
-	*rtype.At[rtype.Pointer](pregs, 0) = rtype.PointerTo(x)
+// afterFunc implements time.AfterFunc. The timer starts a goroutine like a go statement, unless its run has ended.
+func afterFunc(m *Machine, fn *ssa.Function) nativeFunc {
+	prepare := callOfParameter(m, fn)
+	return func(t *thread, pregs, nregs rtype.Pointer) {
+		call, r := prepare(t, pregs), t.run
+		r.mapUses.Store(sharedMapUses())
+		r.timers.Add(1) // for ever, because the program can reset the timer at any time
+		x := time.AfterFunc(time.Duration(*rtype.At[int64](nregs, 0)), func() {
+			if !r.stop.Load() {
+				m.startGoroutine(r, call, nil)
+			}
+		})
+		*rtype.At[rtype.Pointer](pregs, 0) = rtype.PointerTo(x)
+	}
 }
 
 // atomicPointerMethods contains the methods of sync/atomic.Pointer. Such a pointer consists of one

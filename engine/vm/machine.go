@@ -30,7 +30,7 @@ type Symbols interface {
 type MachineLimits struct {
 	Frames    int   // greatest depth of calls in one goroutine
 	Registers int   // greatest number of registers of each kind in one goroutine, if nothing were optimised
-	Callbacks int   // greatest number of calls from native code into the VM that run at once, in all goroutines
+	Callbacks int   // greatest depth of calls from native code into the VM in one goroutine
 	Memory    int64 // greatest size of one allocation, in bytes
 }
 

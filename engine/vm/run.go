@@ -27,6 +27,7 @@ type run struct {
 	// Most runs are short and need no channels, so these are made on demand.
 	mu             sync.Mutex
 	done           chan struct{} // see stopped
+	question       chan struct{} // see questioned
 	goroutineCount int           // goroutines of the program, without the first one
 	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero; nil before the first goroutine
 	deadlockDetector
@@ -51,6 +52,7 @@ func (r *run) end(f *failure) {
 		close(r.done)
 	}
 	r.mu.Unlock()
+	r.askDoubtful()
 	if r.onStuck != nil && !r.firstOver.Load() {
 		time.AfterFunc(r.stopTimeout, r.reportStuck)
 	}

@@ -30,6 +30,7 @@ func TestDeadlocks(t *testing.T) {
 		"a goroutine that ends":    "import \"time\"\n{ a := make(chan int); go func() { time.Sleep(30 * time.Millisecond) }(); <-a }",
 		"two locks":                "import \"sync\"\n{ var a, b sync.Mutex; x, y := make(chan int), make(chan int); go func() { a.Lock(); x <- 1; b.Lock(); y <- 1 }(); b.Lock(); <-x; a.Lock() }",
 		"in a callback":            "import \"slices\"\nslices.SortFunc([]int{2, 1}, func(a, b int) int { select {} })",
+		"WaitGroup.Go":             "import \"sync\"\n{ var wg sync.WaitGroup; wg.Go(func() { select {} }); wg.Wait() }",
 		"a context without a time": "import \"context\"\n{ ctx, cancel := context.WithCancel(context.Background()); defer cancel(); <-ctx.Done() }",
 		"a cancelled context":      "import (\"context\"; \"time\")\n{ _, cancel := context.WithTimeout(context.Background(), time.Hour); cancel(); select {} }",
 		"after a deadline":         "import (\"context\"; \"time\")\n{ _, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond); defer cancel(); select {} }",
@@ -65,6 +66,8 @@ func TestNoDeadlocks(t *testing.T) {
 		"a ticker": "import \"time\"\n{ x := time.NewTicker(30 * time.Millisecond); for range 3 { <-x.C } }",
 		"sleep":    "import \"time\"\n{ c := make(chan int); go func() { time.Sleep(80 * time.Millisecond); c <- 1 }(); <-c }",
 		"contexts": "import (\"context\"; \"time\")\n{ ctx, cancel := context.WithTimeout(context.Background(), 80*time.Millisecond); defer cancel(); sub, stop := context.WithCancel(ctx); defer stop(); <-sub.Done() }",
+		"Goexit in WaitGroup.Go": `import ("runtime"; "sync")
+{ var wg sync.WaitGroup; wg.Go(func() { runtime.Goexit() }); wg.Wait() }`,
 		"taking turns": `{ a, b := make(chan int), make(chan int)
 	go func() { for v := range a { b <- v + 1 }; close(b) }()
 	for i := range 20000 { a <- i; <-b }
