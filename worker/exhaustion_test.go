@@ -28,3 +28,19 @@ func TestExhaustedMemory(t *testing.T) {
 		}
 	}
 }
+
+// The runtime would print the stacks of all these goroutines before it ends the process.
+func TestTooManyGoroutines(t *testing.T) {
+	if raceDetector {
+		t.Skip("the race detector needs more memory than a child can have")
+	}
+	l := start(t, func(c *Setup) {
+		withRealChildren(c)
+		c.Limits.MemoryBytes = 256 << 20
+	})
+	l.onReport = settleReport
+	l.send(l.inPrivate("a", "import \"sync\"\n{ var wg sync.WaitGroup; for { wg.Go(func() { select {} }) } }"))
+	if e := l.report("a", 1).Outcome.Error; e.GetKind() != outcome.Memory {
+		t.Error(e)
+	}
+}

@@ -49,6 +49,8 @@ type process struct {
 	buf            []byte
 	checkpoints    subprocess.Relay
 	enterPhase     func(body []byte) error // answers framePhase
+
+	traceCut atomic.Bool // see subprocess.Death.TraceCut
 }
 
 // memoryKills is a variable, so that tests can count a kill.
@@ -77,6 +79,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	p.link, p.output = pipes.Link, pipes.Output
 	p.cmd.ExtraFiles[0], p.cmd.ExtraFiles[responseFD-requestFD] = pipes.Requests, pipes.Responses
 	p.cmd.Stdout, p.cmd.Stderr = pipes.Stdout, pipes.Stderr
+	p.output.OnLongTrace = p.cutTrace
 	p.output.Begin(func(bool, int64, []byte) {}) // the output explains a failed start
 	if err := pipes.Started(p.cmd.Start()); err != nil {
 		return nil, err
@@ -286,7 +289,14 @@ func (p *process) kill() *subprocess.Death {
 	err := p.cmd.Wait()
 	p.death = p.reaped(err, peak)
 	p.death.CrashMessage = p.output.CrashMessage()
+	p.death.TraceCut = p.traceCut.Load()
 	return p.death
+}
+
+// cutTrace kills a child that has crashed, and still prints its stack trace.
+func (p *process) cutTrace() {
+	p.traceCut.Store(true)
+	_ = p.cmd.Process.Kill() // it may have ended
 }
 
 // reaped returns the death of the child, without its crash message. err is the result of waiting for it. peak is its

@@ -19,15 +19,17 @@ type Death struct {
 	StatusError   error  // the reason why the status is unknown
 	BrokeProtocol bool   // the worker killed the child because it broke the protocol
 	MemoryKill    bool   // the kernel has killed a process for memory during the life of the child
+	TraceCut      bool   // the worker killed the child while it printed the stack trace of its crash
 	CrashMessage  []byte // crash message at the end of standard error, nil if there is none
 
 	CPU  time.Duration // processor time of the child's whole life
 	Peak int64         // the kernel's last peak of its resident memory in bytes; 0 if it is unknown
 }
 
-// Killed reports whether the child has died of one of the sandbox.EndingSignals, although it has kept to the protocol.
+// Killed reports whether the child has died of one of the sandbox.EndingSignals, although it has kept to the protocol
+// and has not crashed.
 func (d *Death) Killed() bool {
-	return d.StatusError == nil && !d.BrokeProtocol && d.Status.Signaled() && sandbox.EndingSignals.Has(d.Status.Signal())
+	return d.StatusError == nil && !d.BrokeProtocol && !d.TraceCut && d.Status.Signaled() && sandbox.EndingSignals.Has(d.Status.Signal())
 }
 
 // Panicked reports whether a panic has ended the child.
@@ -113,8 +115,9 @@ func (d *Death) runtimeFailure(memory int64, stack int) *outcome.Failure {
 	exited := d.Status.Exited() && d.Status.ExitStatus() == exitRuntime
 	// A signal ends the process if it reaches a thread that the runtime has not set up yet.
 	aborted := d.Status.Signaled() && (d.Status.Signal() == syscall.SIGABRT || d.Status.Signal() == syscall.SIGSEGV)
+	hasCrashed := exited || aborted || d.TraceCut
 	switch {
-	case !exited && !aborted || d.CrashMessage == nil:
+	case !hasCrashed || d.CrashMessage == nil:
 		return nil
 	case bytes.HasPrefix(d.CrashMessage, stackMessage):
 		return &outcome.Failure{Kind: outcome.Crash, Message: "stack overflow: a goroutine's stack exceeded " + outcome.FormatSize(int64(stack))}

@@ -21,6 +21,7 @@ const (
 	streamBudget    = 64 << 10           // bytes that each stream of an attempt can send per streamInterval
 	maxCrashMessage = 4 << 10            // maximum size of a crash message in bytes
 	crashDelay      = time.Second        // time that a possible crash message waits for its end
+	maxTraced       = 100                // goroutines in the stack trace of a fatal error after which Output.OnLongTrace is called
 	pipeReadSize    = 32 << 10           // bytes that one call reads from a pipe
 	endBytes        = 32 << 10           // the last bytes of each stream that a failed attempt keeps
 )
@@ -60,6 +61,7 @@ type Capture struct {
 	crashMessage []byte    // possible crash message, up to maxCrashMessage bytes; nil if there is none
 	crashOffset  int64     // offset of crashMessage
 	crashTime    time.Time // time when crashMessage began; output waits for crashDelay, because a stack trace can follow
+	traced       int       // goroutines in the stack trace after crashMessage
 	crashInLine  bool      // the current line contains the beginning of a crash message
 }
 
@@ -70,6 +72,9 @@ type Output struct {
 	// Observe, if set, gets each piece of both streams during an attempt, and must not keep it. The output is then not
 	// searched for crash messages of Go. Set it before Begin.
 	Observe func(stderr bool, data []byte)
+	// OnLongTrace, if set, must kill the child. After a fatal error, such as full memory, the runtime prints the
+	// stacks of all goroutines, whatever GOTRACEBACK says. For 100,000 goroutines that takes minutes. Set it before Begin.
+	OnLongTrace func()
 
 	limit int
 
@@ -193,13 +198,29 @@ func (r *Output) addStderr(c *Capture, data []byte) {
 				c.add(line[:at], r.limit)
 				r.flush(1)
 				c.crashMessage, c.crashOffset, c.crashTime = []byte{}, c.Total, time.Now()
+				c.traced = 0
 				line = line[at:]
 			}
 		}
 		c.add(line, r.limit)
+		r.countTraced(c, line)
 		if line[len(line)-1] == '\n' {
 			c.crashInLine = false
 		}
+	}
+}
+
+// tracedMark is in the first line of each goroutine that the runtime prints after a fatal error.
+var tracedMark = []byte(" gp=")
+
+// countTraced counts the goroutine whose stack begins in a line of standard error.
+func (r *Output) countTraced(c *Capture, line []byte) {
+	if r.OnLongTrace == nil || c.crashMessage == nil || !bytes.Contains(line, tracedMark) {
+		return
+	}
+	c.traced++
+	if c.traced == maxTraced {
+		r.OnLongTrace()
 	}
 }
 
