@@ -28,6 +28,7 @@ type login struct {
 	redeemed bool          // the secret is a cookie, and no longer the code of a link
 	ended    chan struct{} // closed when the login is removed
 	streams  atomic.Int32  // number of open event streams
+	paces    loopPaces
 }
 
 func (l *login) expired() bool {

@@ -54,16 +54,16 @@ type pageRoute struct {
 
 // screen is the argument of a template.
 type screen struct {
-	Title   string
-	Command string        // equivalent command line
-	Every   time.Duration // interval of live updates; 0: none
-	Data    any
+	Title    string
+	Command  string        // equivalent command line
+	Every    time.Duration // interval of live updates; 0: none
+	Data     any
+	template string // empty: the template of the route
 
 	// The server sets the other fields.
-	template string
-	Section  string
-	May      *permissions // nil if nobody is signed in
-	Notice   notice
+	Section string
+	May     *permissions // nil if nobody is signed in
+	Notice  notice
 }
 
 // notice is the message about the outcome of an action.
@@ -79,7 +79,7 @@ func (p pageRoute) open(ctx context.Context, v *visit) (s *screen, status int) {
 	s, err := p.load(ctx, v)
 	status = statusOf(err)
 	if err == nil {
-		s.template = p.template
+		s.template = cmp.Or(s.template, p.template)
 	} else {
 		s = &screen{template: "error", Title: http.StatusText(status), Data: clip(err.Error(), maxMessage)}
 	}

@@ -148,8 +148,15 @@ func optional(err error) error {
 	return err
 }
 
+// taskPage shows a task. Like "farm task show", it also takes the ID of a loop.
 func taskPage(ctx context.Context, v *visit) (*screen, error) {
 	t, err := v.client.Get(ctx, strings.TrimSpace(v.arg("id")))
+	if errors.Is(err, tasks.ErrNotFound) {
+		s, ofLoop := loopPage(ctx, v)
+		if ofLoop == nil || unanswered(ofLoop) {
+			return s, ofLoop
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

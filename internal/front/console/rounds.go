@@ -9,25 +9,11 @@ import (
 	"farm/tasks"
 )
 
-const (
-	// paceWindow is the least time over which a RoundMeter measures, once a loop has run so long.
-	paceWindow = 10 * time.Second
-	// valueColumns limits a value on the progress line, which must not wrap.
-	valueColumns = 16
-)
+// valueColumns limits a value on the progress line, which must not wrap.
+const valueColumns = 16
 
 // RoundMeter measures the pace of a loop. The zero value is ready.
-type RoundMeter struct {
-	// The rate counts from older to newest. Each mark is the first sight of its round, so slow
-	// rounds do not make the rate jump. recent replaces older after paceWindow.
-	older, recent, newest roundMark
-	hasSeen               bool
-}
-
-type roundMark struct {
-	rounds int
-	at     time.Time // zero if the meter has not seen this round end
-}
+type RoundMeter struct{ pace present.Pace }
 
 // RoundsRun returns the number of rounds that a loop has run, whether they are stored or not.
 func RoundsRun(l *tasks.Loop) int { return max(l.Done, l.RunningRound-1) }
@@ -35,9 +21,9 @@ func RoundsRun(l *tasks.Loop) int { return max(l.Done, l.RunningRound-1) }
 // Figures returns the rate, the remaining time and the newest value of a loop, as far as they are known.
 func (m *RoundMeter) Figures(l *tasks.Loop, now time.Time) string {
 	var parts []string
-	if rate := m.rate(RoundsRun(l), now); rate > 0 {
+	if rate := m.pace.Rate(RoundsRun(l), now); rate > 0 {
 		parts = append(parts, PerSecond(rate))
-		if left := int64(l.Rounds - RoundsRun(l)); float64(left)/rate < maxTimeLeft.Seconds() {
+		if left := int64(l.Rounds - RoundsRun(l)); float64(left)/rate < present.MaxTimeLeft.Seconds() {
 			parts = append(parts, TimeLeft(left, rate))
 		}
 	}
@@ -45,29 +31,6 @@ func (m *RoundMeter) Figures(l *tasks.Loop, now time.Time) string {
 		parts = append(parts, "value "+shortValue(l.Value))
 	}
 	return strings.Join(parts, ", ")
-}
-
-// maxTimeLeft is the longest time that Figures shows. A loop with more rounds relies on a vote.
-const maxTimeLeft = 1000 * time.Hour
-
-// rate returns rounds per second, or 0 until the meter has seen two rounds end.
-func (m *RoundMeter) rate(rounds int, now time.Time) float64 {
-	switch {
-	case !m.hasSeen || rounds < m.newest.rounds: // a loss has dropped rounds
-		*m = RoundMeter{hasSeen: true, newest: roundMark{rounds: rounds}}
-	case rounds > m.newest.rounds:
-		m.newest = roundMark{rounds, now}
-		if m.older.at.IsZero() {
-			m.older, m.recent = m.newest, m.newest
-		} else if now.Sub(m.recent.at) >= paceWindow {
-			m.older, m.recent = m.recent, m.newest
-		}
-	}
-	elapsed := m.newest.at.Sub(m.older.at)
-	if elapsed <= 0 {
-		return 0
-	}
-	return float64(m.newest.rounds-m.older.rounds) / elapsed.Seconds()
 }
 
 // shortValue rounds a fraction to four digits, and cuts any other long value.

@@ -1,0 +1,43 @@
+package present
+
+import "time"
+
+const (
+	// MaxTimeLeft is the longest remaining time that is worth showing. A loop with more rounds relies on a vote.
+	MaxTimeLeft = 1000 * time.Hour
+	// paceWindow is the least time over which a Pace measures, once a loop has run so long.
+	paceWindow = 10 * time.Second
+)
+
+// Pace measures the recent rate of a loop. The zero value is ready.
+type Pace struct {
+	// The rate counts from older to newest. Each mark is the first sight of its round, so slow
+	// rounds do not make the rate jump. recent replaces older after paceWindow.
+	older, recent, newest roundMark
+	hasSeen               bool
+}
+
+type roundMark struct {
+	rounds int
+	at     time.Time // zero if the Pace has not seen this round end
+}
+
+// Rate takes the number of rounds so far. It returns rounds per second, or 0 until it has seen two rounds end.
+func (m *Pace) Rate(rounds int, now time.Time) float64 {
+	switch {
+	case !m.hasSeen || rounds < m.newest.rounds: // a loss has dropped rounds
+		*m = Pace{hasSeen: true, newest: roundMark{rounds: rounds}}
+	case rounds > m.newest.rounds:
+		m.newest = roundMark{rounds, now}
+		if m.older.at.IsZero() {
+			m.older, m.recent = m.newest, m.newest
+		} else if now.Sub(m.recent.at) >= paceWindow {
+			m.older, m.recent = m.recent, m.newest
+		}
+	}
+	elapsed := m.newest.at.Sub(m.older.at)
+	if elapsed <= 0 {
+		return 0
+	}
+	return float64(m.newest.rounds-m.older.rounds) / elapsed.Seconds()
+}
