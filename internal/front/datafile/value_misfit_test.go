@@ -19,3 +19,17 @@ func TestValueNamesTheLineThatDoesNotFit(t *testing.T) {
 		t.Errorf("the reader says %q, with the error %v", &said, err)
 	}
 }
+
+func TestPlaceholderNamesTheFlagForMissingValues(t *testing.T) {
+	var said strings.Builder
+	streams := &console.Streams{In: strings.NewReader(`{"temp_c":1}` + "\n" + `{"temp_c":"n/a"}`), Err: &said}
+	v := NewValue(streams, []string{records.Stdin})
+	v.Format = records.Lines
+	field := records.Field{Name: "TempC", Type: &records.Type{Kind: records.Float, Name: "float64"}}
+	v.ReadAs(&records.Type{Kind: records.List, Elem: &records.Type{Kind: records.Struct, Name: "Row", Fields: []records.Field{field}}})
+	err := v.ReadFiles(t.Context())
+	first, _, _ := strings.Cut(said.String(), "\n")
+	if err != nil || !strings.HasSuffix(first, `add --missing "n/a" and use *float64`) {
+		t.Errorf("the reader says %q, with the error %v", &said, err)
+	}
+}

@@ -95,5 +95,18 @@ func (f *fitter) noteFailure(format string, value []byte, t *Type) {
 		text = text[:shown] + "…"
 	}
 	f.failure = f.subject() + " " + fmt.Sprintf(format, strings.ToValidUTF8(text, ""), f.where(), t.Name)
-	f.r.note("%s", f.failure)
+	f.r.note("%s%s", f.failure, f.missingAdvice(value, t))
+}
+
+// missingAdvice returns the remedy for a text such as "n/a" in place of a value, or "".
+func (f *fitter) missingAdvice(value []byte, t *Type) string {
+	text := CellOf(value).Text
+	if value[0] != '"' || !isPlaceholder(text) || f.conv.isMissing(text) {
+		return ""
+	}
+	advice := "; if it marks a missing value, add --missing " + quote(text)
+	if !t.Pointer {
+		advice += " and use *" + t.Name
+	}
+	return advice
 }

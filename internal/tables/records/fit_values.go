@@ -278,6 +278,9 @@ func (f *fitter) fitScalar(value []byte, t *Type) []byte {
 	} else if t.Kind == Time || isMissing {
 		f.noteAt("has a value%s that cannot be converted: %v", err)
 	}
+	if isMissing || isPlaceholder(cell.Text) { // the field is right, and only this record lacks its value
+		return nil
+	}
 	if last := len(f.path) - 1; last >= 0 && !f.skipsUnfitKeys && f.path[last].similar != nil && !t.reads(value) {
 		f.noteAt("has a value%s that does not fit the field %s, which has the same words; remove that field if you do not need it", f.path[last].similar.Name)
 	}

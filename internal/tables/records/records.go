@@ -156,6 +156,9 @@ type Reader struct {
 	about string
 	notes []string
 	rules []string // see Rules
+	// choice is the result of ChoosingSource.Choice until the first record has been read. Before that, an error
+	// can mean that the user wants another table of the file.
+	choice string
 
 	survey  *fileSurvey
 	dates   DateOrder // as in ReaderOptions
@@ -259,6 +262,7 @@ func (r *Reader) Next() (Record, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return Record{}, r.wrap(err)
 	}
+	r.choice = ""
 	if err == nil && r.isJSON && r.survey.collects() && rec.JSON[0] != '[' {
 		r.survey.addRecord(rec.JSON, r.dates)
 	}
@@ -299,9 +303,12 @@ func (r *Reader) Close() (err error) {
 }
 
 func (r *Reader) wrap(err error) error {
-	var line *lineError
-	if errors.As(err, &line) {
-		return &FileError{r.name, line.line, r.hasRows, line.err}
+	e := &FileError{File: r.name, Err: err}
+	if line, ok := errors.AsType[*lineError](err); ok {
+		e.Line, e.IsRow, e.Err = line.line, r.hasRows, line.err
 	}
-	return &FileError{r.name, 0, false, err}
+	if r.choice != "" {
+		e.Err = fmt.Errorf("%w; %s", e.Err, r.choice)
+	}
+	return e
 }

@@ -48,6 +48,13 @@ type RuleSource interface {
 	Rules() []string
 }
 
+// ChoosingSource is a Source whose file can have several tables.
+type ChoosingSource interface {
+	Source
+	// Choice says which table farm has chosen, and how to choose another. It is empty if farm had no choice.
+	Choice() string
+}
+
 // TypedSource is a Source whose file states a type for each column.
 type TypedSource interface {
 	Source
@@ -170,6 +177,9 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	}
 	r.closers = append(r.closers, source)
 	r.hasRows = true
+	if s, ok := source.(ChoosingSource); ok {
+		r.choice = s.Choice()
+	}
 	rows := &sourceRows{source: source, r: r, max: o.MaxRecord, keepSpaces: o.KeepSpaces || o.AsStored}
 	rows.tell()
 	table := r.newTable(rows, o)

@@ -174,7 +174,8 @@ func (b *workbook) choose(s *sheet, wanted string) (*zip.File, error) {
 	case chosen == nil:
 		return nil, fmt.Errorf("has no visible sheet with cells; --sheet accepts %s", list)
 	case wanted == "" && len(names) > 1:
-		s.note(fmt.Sprintf("farm reads only the sheet %q of these %d: %s (--sheet chooses one)", s.name, len(names), list))
+		s.choice = fmt.Sprintf("farm reads only the sheet %q of these %d: %s (--sheet chooses one)", s.name, len(names), list)
+		s.note(s.choice)
 	}
 	return chosen, nil
 }

@@ -173,6 +173,7 @@ type sheet struct {
 	header *header   // nil unless farm wrote the sheet
 	record json.RawMessage
 	notes  []string
+	choice string // see Choice
 }
 
 // sheetRow is a row of a sheet.
@@ -236,6 +237,9 @@ func (s *sheet) Columns() []string {
 
 // Layout names the sheet.
 func (s *sheet) Layout() string { return fmt.Sprintf("workbook, sheet %q", s.name) }
+
+// Choice implements records.ChoosingSource.
+func (s *sheet) Choice() string { return s.choice }
 
 // Notes returns the remarks for the user.
 func (s *sheet) Notes() []string { return s.notes }

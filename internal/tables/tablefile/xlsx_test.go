@@ -244,3 +244,20 @@ func TestStrictWorkbook(t *testing.T) {
 		t.Errorf("%s%v", got, err)
 	}
 }
+
+func TestRefusalNamesTheOtherSheets(t *testing.T) {
+	book := excelize.NewFile()
+	_, err := book.NewSheet("Data")
+	must(t, err, book.SetSheetRow("Sheet1", "A1", &[]any{"Report", "Author"}), book.SetSheetRow("Sheet1", "A2", &[]any{"May", "Ada"}),
+		book.SetCellValue("Data", "A1", "n"), book.SetCellValue("Data", "A2", 7))
+	number := &records.Type{Kind: records.Integer, Name: "int"}
+	row := &records.Type{Kind: records.Struct, Name: "Row", Fields: []records.Field{{Name: "N", Type: number}}}
+	for _, typ := range []*records.Type{number, row} {
+		for sheet, hasHint := range map[string]bool{"": true, "Sheet1": false} {
+			_, _, err := read(records.XLSX, bytesOf(t, book), records.ReaderOptions{Type: typ, Sheet: sheet})
+			if err == nil || strings.Contains(err.Error(), `["Sheet1" "Data"] (--sheet chooses one)`) != hasHint {
+				t.Errorf("%s from the sheet %q: %v", typ.Name, sheet, err)
+			}
+		}
+	}
+}
