@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/feature"
+	"farm/internal/work/remark"
 )
 
 // Loop describes a step that the farm repeats, see StepOptions.Rounds.
@@ -210,7 +211,9 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err != nil {
 		return nil, err
 	}
-	report := &StepReport{ID: t.ID, Notices: loopNotices(x)}
+	// A user who watches must read at once that the loop has not begun anew.
+	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return remark.Tell(ctx, notice) })
+	report := &StepReport{ID: t.ID, Notices: untold}
 	if !o.Detach {
 		x, err = v.c.awaitLoop(ctx, x, o.Watch)
 	}

@@ -34,6 +34,7 @@ func TestLoopsOnARealFarm(t *testing.T) {
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.callsMethods() })
 	t.Run("output", func(t *testing.T) { loopFarm{t, dir}.showsItsRounds() })
 	t.Run("follow", func(t *testing.T) { loopFarm{t, dir}.isFollowed() })
+	t.Run("notice", func(t *testing.T) { loopFarm{t, dir}.saysAtOnceThatItContinues() })
 	t.Run("files", func(t *testing.T) { loopFarm{t, dir}.deliversItsFiles() })
 	t.Run("steps", func(t *testing.T) { loopFarm{t, dir}.warnsAndBroadcasts() })
 }

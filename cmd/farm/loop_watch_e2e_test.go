@@ -89,3 +89,28 @@ func (f loopFarm) deliversItsFiles() {
 		f.Errorf("with files of one namespace: %+v", r)
 	}
 }
+
+// The last round can run only after the command has said that the loop continues.
+func (f loopFarm) saysAtOnceThatItContinues() {
+	f.want(0, "", "", "exec", "again0", `import "farm"; isOpen := false`)
+	loop := func(rounds string) []string {
+		return []string{"exec", "--id", "again", "--rounds", rounds, "again0", "farm.Wait(isOpen || farm.Round() < 3)"}
+	}
+	f.want(0, "", "ended after round 2", loop("2")...)
+	cmd := farmProcess(f.Context(), f.dir, loop("3")...)
+	said, err := cmd.StderrPipe()
+	if err != nil || cmd.Start() != nil {
+		f.Fatal("cannot start the command", err)
+	}
+	var notices []string
+	for lines := bufio.NewScanner(said); lines.Scan(); {
+		notices = append(notices, lines.Text())
+		if len(notices) == 1 {
+			f.want(0, "", "", "set", "again0", "isOpen", "true")
+		}
+	}
+	const want = "farm: loop again continues after round 2"
+	if err := cmd.Wait(); err != nil || notices[0] != want || strings.Count(strings.Join(notices, "\n"), want) != 1 {
+		f.Errorf("got %q and %v", notices, err)
+	}
+}
