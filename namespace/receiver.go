@@ -17,30 +17,43 @@ import (
 
 // Bind returns the changes that declare the fields of a program's struct as variables, as a cell with the same
 // declarations would. It serves farm's worker. Large variables need only their beginning, up to the end of their types.
-// The program itself checks that the values fit its fields.
+// The program itself checks that the values fit its fields. An interface or generic type of the namespace stays if the
+// values of the program fit it, so that cells can still call its methods.
 //
 // The declarations may be hostile, so call Bind in a process that may fail.
 func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
+	scope, err := newTypeScope(items, func(string) bool { return false })
+	if err != nil {
+		return schema.Binding{}, err
+	}
+	kept := findKeepable(scope, r)
+	binding, err := bindKeeping(items, r, kept, kept)
+	if err == nil || len(kept) == 0 {
+		return binding, err
+	}
+	misfits := func(k keepable) bool {
+		_, err := bindKeeping(items, r, kept, []keepable{k})
+		return err != nil
+	}
+	fitting := slices.DeleteFunc(slices.Clone(kept), misfits)
+	return bindKeeping(items, r, fitting, fitting)
+}
+
+// bindKeeping is Bind with the declarations of the namespace that must stay. It fails unless the values of the program
+// fit the checked ones.
+func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
 	b := binder{Binding: schema.Binding{Types: map[string]string{}}}
 	isOwnName := func(name string) bool {
 		return slices.ContainsFunc(slices.Concat(r.Fields, r.Types), func(d schema.Decl) bool { return d.Name == name })
 	}
-	var err error
 	if b.scope, err = newTypeScope(items, isOwnName); err != nil {
 		return b.Binding, err
 	}
-	for _, f := range r.Fields {
-		if err := b.addField(f); err != nil {
-			return b.Binding, err
+	b.keep(r, kept)
+	if err := b.declare(r, checked); err != nil {
+		if len(b.Replaced) > 0 {
+			err = &schema.ReplacedError{Err: err, Replaced: b.Replaced}
 		}
-	}
-	for _, t := range r.Types {
-		if err := b.addType(t); err != nil {
-			return b.Binding, err
-		}
-	}
-	b.compareFields(r.Name)
-	if err := b.compile(); err != nil {
 		return b.Binding, err
 	}
 	for _, name := range r.OwnJSON {
@@ -52,11 +65,37 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	return b.Binding, err
 }
 
+// declare adds the fields and the types to the scope.
+func (b *binder) declare(r schema.Receiver, checked []keepable) error {
+	for _, f := range r.Fields {
+		if err := b.addField(f); err != nil {
+			return err
+		}
+	}
+	for _, t := range r.Types {
+		if b.kept[t.Name] {
+			continue
+		}
+		if err := b.addType(t); err != nil {
+			return err
+		}
+	}
+	for _, k := range checked {
+		if err := b.addChecks(k); err != nil {
+			return err
+		}
+	}
+	b.compareFields(r.Name)
+	return b.compile()
+}
+
 // binder collects the declarations that a namespace lacks.
 type binder struct {
 	schema.Binding
-	scope *typeScope
-	cell  []string // its lines
+	scope   *typeScope
+	cell    []string          // its lines
+	kept    map[string]bool   // the types of the program for which the namespace keeps its own declarations
+	spelled map[string]string // the kept instances in a cell, such as Series[Point], by their names in the program
 }
 
 // parse returns the type of a declaration in the scope of the namespace.
@@ -74,6 +113,7 @@ func (b *binder) parse(d schema.Decl) (source string, x ast.Expr, err error) {
 	if !token.IsIdentifier(d.Name) || d.Name == "_" {
 		return "", nil, fmt.Errorf("%w: %.100q", ErrBadName, d.Name)
 	}
+	source = b.respell(source)
 	x, err = parser.ParseExpr(source)
 	return source, x, err
 }

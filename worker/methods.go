@@ -3,12 +3,16 @@ package worker
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"strings"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/program/schema"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 )
 
 // forMethods lends steps of cells to the methods of programs. It implements program.Namespaces.
@@ -16,8 +20,21 @@ type forMethods struct{ cells *cellExecutor }
 
 // Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child alone.
 func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
-	return m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
+	answer, err := m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
+	var r bindRefusal
+	if err != nil || json.Unmarshal(answer, &r) != nil || r.Refusal == "" {
+		return answer, err
+	}
+	f := &outcome.Failure{Kind: outcome.Compile, Message: text.Clip(r.Refusal, maxRefusal), Advice: text.Clip(r.Advice, maxRefusal), Permanent: true}
+	return nil, runner.TaskError{Failure: f}
 }
+
+// bindRefusal is the child's answer in place of a schema.Binding if the refusal has its own advice. A failure
+// of the child would arrive as one text, and the caller would add the advice for old code.
+type bindRefusal struct{ Refusal, Advice string }
+
+// maxRefusal limits each text of a bindRefusal, in bytes.
+const maxRefusal = 2 << 10
 
 // bindReceiver is the child's side of Bind.
 func bindReceiver(items namespace.Items, description []byte) *response {
@@ -26,10 +43,18 @@ func bindReceiver(items namespace.Items, description []byte) *response {
 		return &response{failure: outcome.FailureOf(outcome.Invalid, err, true)}
 	}
 	binding, err := namespace.Bind(items, r)
+	if e, ok := errors.AsType[*schema.ReplacedError](err); ok {
+		advice := strings.Join(e.Replaced, "; ") + `; or remove the code that needs the old type with "farm remove"`
+		return answerOfBind(bindRefusal{Refusal: e.Error(), Advice: advice})
+	}
 	if err != nil {
 		return &response{failure: outcome.FailureOf(outcome.Compile, err, true)}
 	}
-	answer, err := json.Marshal(binding)
+	return answerOfBind(binding)
+}
+
+func answerOfBind(v any) *response {
+	answer, err := json.Marshal(v)
 	if err != nil {
 		return brokenChild(err)
 	}

@@ -13,6 +13,23 @@ type Receiver struct {
 	Types  []Decl // with their underlying types
 	// OwnJSON has the names that get the mark value.InGoForm, because their Types have JSON methods in the program.
 	OwnJSON []string `json:",omitempty"`
+	// Interfaces and Instances describe the Types that a cell may have declared with methods. A namespace keeps
+	// such a declaration if the values of the program fit it. Programs of release 0.10 and earlier send neither.
+	Interfaces []Interface `json:",omitempty"`
+	Instances  []Instance  `json:",omitempty"`
+}
+
+// Interface is an interface type with methods. Its Decl has the type any.
+type Interface struct {
+	Name    string
+	Methods []string
+	Holds   []string // the Types that implement it, or else their pointers
+}
+
+// Instance is an instance of a generic type of the program's own package.
+type Instance struct {
+	Name   string // of its Decl, such as Series_Point
+	Stored string // its name in the values that a cell stores, such as Series[main.Point]
 }
 
 // Decl is a name with a type. The type is Go source that can contain results of Imported.
@@ -39,8 +56,21 @@ type Binding struct {
 	Types map[string]string // of the variables, by the names of the fields
 	New   []string          // fields that the struct did not have in its last call
 	Gone  []string          // variables that were fields in that call, and are no fields now
+	// Instances has the names of the Instances whose generic types stay. The program must store them as a cell does.
+	Instances []string `json:",omitempty"`
+	// Replaced has a sentence for each interface or generic type of the namespace that the fields no longer have.
+	Replaced []string `json:",omitempty"`
 
 	// Put and Delete change the imports and declarations.
 	Put    map[string][]byte
 	Delete []string
 }
+
+// ReplacedError is the error of a Receiver that must replace types which the code of the namespace needs.
+type ReplacedError struct {
+	Err      error
+	Replaced []string // as in Binding
+}
+
+func (e *ReplacedError) Error() string { return e.Err.Error() }
+func (e *ReplacedError) Unwrap() error { return e.Err }

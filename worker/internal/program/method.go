@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -177,7 +178,7 @@ func (c *exchange) bind(description []byte) error {
 	if m.binds > maxBinds || len(description) > maxDescription {
 		return frame.ErrInvalid
 	}
-	before := r.binding.Types
+	before := r.binding
 	r.binding, r.bound = schema.Binding{}, false
 	r.boundByRead = false
 	var err error
@@ -190,7 +191,8 @@ func (c *exchange) bind(description []byte) error {
 	if err != nil {
 		return err
 	}
-	if len(m.changed) > 0 && !maps.Equal(before, r.binding.Types) {
+	isSame := maps.Equal(before.Types, r.binding.Types) && slices.Equal(before.Instances, r.binding.Instances)
+	if len(m.changed) > 0 && !isSame {
 		return frame.ErrInvalid
 	}
 	if f := m.checkSharing(r); f != nil {
@@ -201,6 +203,9 @@ func (c *exchange) bind(description []byte) error {
 	}
 	m.findLacking(r)
 	adopted := frame.AppendStrings(nil, r.binding.New)
+	if len(r.binding.Instances) > 0 { // only a program that has described them reads them
+		adopted = frame.AppendStrings(adopted, r.binding.Instances)
+	}
 	if request := c.request.Method; request.Object == 0 || request.Current || m.binds > 1 {
 		return c.link.Reply(protocol.FrameReply, adopted, nil)
 	}
@@ -232,7 +237,7 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 }
 
 // methodNotices returns lines for the output of a call. They name the fields that the receiver has lost since the last
-// successful call, and a waiting message with other code.
+// successful call, the replaced types, and a waiting message with other code.
 func (x *execution) methodNotices() (lines []string) {
 	if x.method == nil || !x.method.succeeded || x.method.removes {
 		return nil
@@ -240,6 +245,9 @@ func (x *execution) methodNotices() (lines []string) {
 	if gone := x.process.receiver.binding.Gone; len(gone) > 0 {
 		const text = `farm: %s no longer has the field %s, but the namespace keeps the variable; "farm remove" removes it`
 		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(gone, ", ")))
+	}
+	for _, sentence := range x.process.receiver.binding.Replaced {
+		lines = append(lines, "farm: "+sentence)
 	}
 	if message := x.attempt.Assign.OtherCode; message != "" {
 		const text = `farm: the message %s waits in this namespace, and still has other code; "farm deploy" gives all calls and messages the same code`
@@ -306,7 +314,7 @@ func (x *execution) misleads(report attempts.Report) bool {
 func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
 	r.namespace, ns.ReadsApart = ns, !r.lendable
 	if m.succeeded {
-		r.binding = schema.Binding{Types: r.binding.Types}
+		r.binding = schema.Binding{Types: r.binding.Types, Instances: r.binding.Instances}
 		r.bound, r.declarations = applied, ns.DeclarationsHash
 	}
 }

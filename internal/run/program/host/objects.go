@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"strings"
 
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/program/protocol"
@@ -16,14 +17,21 @@ import (
 // A method can keep a pointer to its fields in a package-level variable, and a method of another namespace can write through
 // it. So an object compares its fields with their stored form before it runs again, and no object gets the memory of another.
 type objects struct {
-	gauge   *gcpace.Gauge                    // can be nil
-	samples map[reflect.Type]*value.Receiver // no method runs on them
-	states  map[uint64]*state                // by protocol.Method.Object
-	last    *state                           // of the present or the last call
+	gauge    *gcpace.Gauge                    // can be nil
+	samples  map[reflect.Type]*value.Receiver // no method runs on them
+	variants map[variant]*value.Receiver      // the same for namespaces that keep generic types
+	states   map[uint64]*state                // by protocol.Method.Object
+	last     *state                           // of the present or the last call
+}
+
+// variant identifies a receiver with schema.Binding.Instances.
+type variant struct {
+	receiver  reflect.Type
+	instances string
 }
 
 func newObjects() *objects {
-	return &objects{samples: map[reflect.Type]*value.Receiver{}, states: map[uint64]*state{}}
+	return &objects{variants: map[variant]*value.Receiver{}, samples: map[reflect.Type]*value.Receiver{}, states: map[uint64]*state{}}
 }
 
 // enter returns the object of a call. A new object has zero fields.
@@ -48,8 +56,23 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 	}
 	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]value.Unit{}}
 	s.Tracker.Notes = reportWhole
+	s.replan = func(instances []string) (*value.Receiver, error) { return o.sampleWith(receiver, instances) }
 	o.states[m.Object], o.last = s, s
 	return s, nil
+}
+
+// sampleWith returns the sample of a receiver that stores some instances of generic types as a cell does.
+func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*value.Receiver, error) {
+	key := variant{receiver, strings.Join(instances, " ")}
+	if o.variants[key] == nil {
+		sample, err := o.samples[receiver].WithInstances(instances)
+		if err != nil {
+			return nil, err
+		}
+		registerGlobals(sample, isQuiet())
+		o.variants[key] = sample
+	}
+	return o.variants[key], nil
 }
 
 // warnOfAlteration tells the user that a field has changed between two calls in its namespace.

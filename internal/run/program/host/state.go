@@ -32,6 +32,10 @@ type state struct {
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
 	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
 
+	instances []string // schema.Binding.Instances, for which Receiver is made
+	// replan returns the sample of the receiver for other instances.
+	replan func(instances []string) (*value.Receiver, error)
+
 	converted map[string]unitHash // by first names; nil after a decoding and during a call
 }
 
@@ -101,8 +105,11 @@ func (s *state) load(m *protocol.Method) error {
 		}
 	}
 	if !m.Current {
-		s.bind()
+		instances := s.bind()
 		for s.receive(stale, m.Object == 0) {
+		}
+		if err := s.useInstances(instances, stale); err != nil {
+			return err
 		}
 	}
 	if len(stale) == 0 && !s.failed {
@@ -114,6 +121,24 @@ func (s *state) load(m *protocol.Method) error {
 	// The warnings can explain why the call fails. Each appears once, so a read, whose output nobody keeps, leaves them alone.
 	if !m.Read {
 		s.printWarnings()
+	}
+	return nil
+}
+
+// useInstances plans the receiver again if the namespace keeps other generic types than before. All fields are then stale.
+func (s *state) useInstances(instances []string, stale map[string]bool) error {
+	if slices.Equal(instances, s.instances) {
+		return nil
+	}
+	sample, err := s.replan(instances)
+	if err != nil {
+		return err
+	}
+	r := sample.At(s.Pointer) // the caller of the method has this address
+	r.Tracker.Notes = s.Tracker.Notes
+	s.Receiver, s.instances, s.bound = r, instances, len(r.Schema().Types)
+	for _, root := range s.Roots {
+		stale[root.Name] = true
 	}
 	return nil
 }
@@ -145,7 +170,8 @@ func (s *state) hasUnit(u value.Unit) bool {
 }
 
 // bind lets the worker declare the fields in the namespace. The worker ends the process if that fails.
-func (s *state) bind() {
+// It returns schema.Binding.Instances.
+func (s *state) bind() (instances []string) {
 	description := s.Schema()
 	text, _ := json.Marshal(description) // it has only strings
 	worker.callMu.Lock()
@@ -154,7 +180,12 @@ func (s *state) bind() {
 	if err != nil {
 		lost(err)
 	}
-	s.adopted, s.bound = frame.ReadStrings(wire.NewReader(reply)), len(description.Types)
+	r := wire.NewReader(reply)
+	s.adopted, s.bound = frame.ReadStrings(r), len(description.Types)
+	if len(r.Rest()) > 0 {
+		instances = frame.ReadStrings(r)
+	}
+	return instances
 }
 
 // receive takes the next changed field from the worker, and reports whether there was one. It marks the fields of the

@@ -50,7 +50,7 @@ const (
 	FrameTemp    = 9 // one of the following events; it needs Setting.ReadsTemp
 
 	// The following frames need Request.Method.
-	FrameBind  = 10 // the JSON of a schema.Receiver; the reply has the strings of schema.Binding.New
+	FrameBind  = 10 // the JSON of a schema.Receiver; the reply has the strings of schema.Binding.New, and then those of Instances, if any
 	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing; see also Method.Object
 	FrameStore = 12 // a Change; there is no reply
 	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON. With

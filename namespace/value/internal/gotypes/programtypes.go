@@ -17,6 +17,7 @@ import (
 type programTypes struct {
 	importable []string // packages of cells
 	reserved   []string // names of the variables
+	instances  []string // the instances of generic types that have the names which cells give them
 	plans      map[reflect.Type]*codec.Plan
 	unfinished map[*codec.Plan]*codec.Plan
 	declared   map[string]*codec.Plan // by their names in the namespace
@@ -75,6 +76,10 @@ func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 		p.Pkg, p.Name = codec.DeclaredPath, t.nameOf(rt)
 		if t.needsChecksum(p.Name) {
 			p.Name = withChecksum(p.Name, codec.StoredID(rt))
+		}
+		if slices.Contains(t.instances, p.Name) {
+			t.declared[p.Name] = p // also under this name, so that no further type takes it
+			p.Name = name
 		}
 		p.ID = codec.DeclaredPath + "." + p.Name
 		t.plans[rt] = p // its components can mention it
@@ -231,12 +236,22 @@ func (t *programTypes) use(p *codec.Plan) string {
 		}
 		warnOfUnaskedMethods([]*codec.Plan{p}, t.Warn)
 		source := t.underlying(p)
-		t.decls = append(t.decls, schema.Decl{Name: p.Name, Type: source})
+		t.decls = append(t.decls, schema.Decl{Name: t.declaredName(p), Type: source})
+	}
+	return t.declaredName(p)
+}
+
+// declaredName returns the name of a type in a schema. It is an identifier, also if the namespace keeps the generic type.
+func (t *programTypes) declaredName(p *codec.Plan) string {
+	for _, name := range t.instances {
+		if t.declared[name] == p {
+			return name
+		}
 	}
 	return p.Name
 }
 
-// underlying is like use for the underlying type. An interface loses its methods, because cells do not have their code.
+// underlying is like use for the underlying type. An interface loses its methods, because cells may not have their code.
 func (t *programTypes) underlying(p *codec.Plan) string {
 	switch p.Kind {
 	case codec.Pointer:

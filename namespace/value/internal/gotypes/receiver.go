@@ -25,18 +25,30 @@ type Receiver struct {
 	plan   *codec.Plan
 	types  *programTypes
 	schema schema.Receiver // the last result of Schema
+	others []reflect.Type  // as in NewReceiver
 }
 
 // NewReceiver returns a zero struct. The other types have priority over linked types with the same name. importable lists the packages of cells. The
 // error is an *codec.UnserializableError for a field whose type no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim codec.Limits) (*Receiver, error) {
-	t := newProgramTypes(importable, nil)
+	return newReceiver(rt, others, newProgramTypes(importable, nil), lim)
+}
+
+// WithInstances returns a zero struct of the same type that stores some instances of generic types as a cell does.
+// names is schema.Binding.Instances.
+func (r *Receiver) WithInstances(names []string) (*Receiver, error) {
+	t := newProgramTypes(r.types.importable, nil)
+	t.instances = names
+	return newReceiver(r.plan.Type, r.others, t, r.Codec.Limits)
+}
+
+func newReceiver(rt reflect.Type, others []reflect.Type, t *programTypes, lim codec.Limits) (*Receiver, error) {
 	kept := keptFields(rt)
 	for _, f := range kept {
 		t.reserved = append(t.reserved, f.Name)
 	}
 	t.receiver = rt
-	r := &Receiver{Pointer: reflect.New(rt), Codec: codec.Codec{Limits: lim, Engine: t}, plan: t.planOf(rt), types: t}
+	r := &Receiver{Pointer: reflect.New(rt), Codec: codec.Codec{Limits: lim, Engine: t}, plan: t.planOf(rt), types: t, others: others}
 	t.receiver = nil
 	if path, reason := findUnstorable(r.plan, map[*codec.Plan]bool{}); reason != "" {
 		return nil, &codec.UnserializableError{Variable: strings.TrimPrefix(path, "."), Reason: reason}
@@ -51,16 +63,20 @@ func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, li
 		v := settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))
 		r.Roots = append(r.Roots, codec.Root{Name: f.Name, Type: codec.CompiledType{Plan: f.Plan}, Value: v})
 	}
-	r.Roots, _ = codec.SortRoots(r.Roots) // the names of fields differ
+	r.Roots, _ = codec.SortRoots(r.Roots)  // the names of fields differ
+	r.schema.Instances = r.findInstances() // only now, because a type in an interface is stored before the namespace learns of it
 	r.schema = r.declarations()
 	return r, nil
 }
 
 // Another returns a zero struct of the same type, without planning the types again. It starts with the schema of r, and
 // types in interfaces extend only the schema of the struct that holds them. The two must not be used concurrently.
-func (r *Receiver) Another() *Receiver {
+func (r *Receiver) Another() *Receiver { return r.At(reflect.New(r.plan.Type)) }
+
+// At is like Another for an existing struct.
+func (r *Receiver) At(pointer reflect.Value) *Receiver {
 	types := *r.types
-	other := &Receiver{Pointer: reflect.New(r.plan.Type), Roots: slices.Clone(r.Roots), Codec: r.Codec, plan: r.plan, types: &types, schema: r.schema}
+	other := &Receiver{Pointer: pointer, Roots: slices.Clone(r.Roots), Codec: r.Codec, plan: r.plan, types: &types, schema: r.schema, others: r.others}
 	other.Codec.Engine = other.types
 	for i, root := range r.Roots {
 		offset := root.Value.UnsafeAddr() - r.Pointer.Pointer()
@@ -79,10 +95,11 @@ func (r *Receiver) Schema() schema.Receiver {
 }
 
 func (r *Receiver) declarations() schema.Receiver {
-	s := schema.Receiver{Name: r.plan.Name, Types: r.types.decls}
+	s := schema.Receiver{Name: r.plan.Name, Types: r.types.decls, Instances: r.schema.Instances}
 	for _, f := range r.plan.Fields {
 		s.Fields = append(s.Fields, schema.Decl{Name: f.Name, Type: r.types.use(f.Plan)})
 	}
+	s.Interfaces = r.findInterfaces()
 	for _, d := range s.Types {
 		p := r.types.declared[d.Name]
 		if !hasOwnJSON(p) {
