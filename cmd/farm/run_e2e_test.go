@@ -214,7 +214,8 @@ func (f commandFarm) testAdvice(t *testing.T) {
 	f.run(t, "", "run --id slow --timeout 50ms -- sleep 600").has(t, exitFailed, "timed out")
 	f.run(t, "", "run --id slow --timeout 40ms -- sleep 600").has(t, exitFailed, "keep their earlier --timeout;", "new --id")
 	f.run(t, "", "run --id slow -- true").has(t, exitRefused, "farm: job slow: ")
-	f.run(t, "", "logs slow").has(t, exitFailed, "farm task list --job slow")
+	f.run(t, "", "logs slow").has(t, 0, "farm has no output of job slow")
+	f.run(t, "", "logs --attempt 1 slow").has(t, exitFailed, "farm task list --job slow")
 	f.run(t, "", "job results slow").has(t, exitFailed, "the output of all successful inputs")
 	for _, line := range []string{"run --files in/a.txt in/d.e.txt -- wc -c {}", "run --in in/a.txt in/d.e.txt echo", "map --files in/a.txt in/d.e.txt --call F ."} {
 		f.run(t, "", line).has(t, exitUsage, "put quotes around the pattern")

@@ -23,13 +23,15 @@ func (a *actions) logsCommand() *cli.Command {
 	var follow bool
 	var attempt int
 	return &cli.Command{
-		Name: "logs", Usage: "print the output of a task or namespace", UsageText: "farm logs [-f | --attempt N] ID\nfarm logs [-f] [--limit N] --ns NS",
+		Name: "logs", Usage: "print the output of a task, job, loop or namespace", UsageText: "farm logs [-f | --attempt N] ID\nfarm logs [-f] [--limit N] --ns NS",
 		Description: "Write the standard output of the task to standard output, and its standard error to standard error. Ctrl-C ends " +
 			"the command, not the task.\n\n" +
+			"For the ID of a job, print the output of all its finished tasks, in the order of their submission. Before the output of each task, a line " +
+			"on standard error has its ID and outcome. -f then adds each further task when it ends.\n\n" +
 			"For the ID of a loop, print the latest output of its cells and messages. Each line begins with its round and its namespace.\n\n" +
 			"With --ns, print the output of the latest finished tasks of a namespace, the oldest first. Before each task, a line on standard error " +
 			"has its time, ID, method and outcome. -f then adds each further task when it ends.",
-		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "f", Usage: "follow the output until the task ends", Destination: &follow},
+		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "f", Usage: "follow the output until the task, job or loop ends", Destination: &follow},
 			&cli.IntFlag{Name: "attempt", Usage: "print the output of the failed attempt `N`", Destination: &attempt},
 			&cli.StringFlag{Name: "ns", Usage: "print the output of the tasks in `NAMESPACE`. It may be a list (a,b), a glob ('c*') or a range ('c{0..3}')"},
 			&cli.IntFlag{Name: "limit", Usage: "with --ns: begin with the latest `N` tasks", Value: 100}),
@@ -38,7 +40,7 @@ func (a *actions) logsCommand() *cli.Command {
 				return a.namespaceLogs(c, args)
 			}
 			if len(args) == 0 || c.IsSet("limit") {
-				return cmdline.UsageErrorf("logs: give the ID of a task, or --ns NS with an optional --limit")
+				return cmdline.UsageErrorf("logs: give the ID of a task, job or loop, or --ns NS with an optional --limit")
 			}
 			if follow && c.Bool("json") {
 				return cmdline.UsageErrorf("logs: use either -f or --json")
@@ -73,7 +75,7 @@ func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id stri
 	i, err := conn.Get(ctx, id)
 	if err != nil {
 		if _, err := loopInstead(ctx, conn, id, err); err != nil {
-			return err
+			return a.jobLogsInstead(ctx, conn, id, err, toEnd, asJSON)
 		}
 		return a.loopLogs(ctx, conn, id, toEnd, asJSON)
 	}

@@ -78,16 +78,25 @@ func (a *actions) printLogs(list []*tasks.Info, asJSON bool) error {
 			}
 			continue
 		}
-		outcome := string(i.State)
-		if i.State == tasks.Failed {
-			outcome = fmt.Sprintf("failed: %v", i.Err())
-		}
-		a.io.Message("%s task %s, %s in %s, %s", i.Finished.Format(time.RFC3339), i.ID, view.WorkText(i), i.Namespace, outcome)
-		out := console.NewOutput(a.io)
-		out.Finish(i)
-		out.EndLines()
+		a.io.Message("%s task %s, %s in %s, %s", i.Finished.Format(time.RFC3339), i.ID, view.WorkText(i), i.Namespace, outcomeText(i))
+		printOutput(a.io, i)
 	}
 	return nil
+}
+
+// outcomeText returns the state of a finished task, with the error if it has failed.
+func outcomeText(i *tasks.Info) string {
+	if i.State == tasks.Failed {
+		return fmt.Sprintf("failed: %v", i.Err())
+	}
+	return string(i.State)
+}
+
+// printOutput prints the output of a finished task in complete lines.
+func printOutput(streams *console.Streams, i *tasks.Info) {
+	out := console.NewOutput(streams)
+	out.Finish(i)
+	out.EndLines()
 }
 
 // endedTasks reads the finished tasks of a namespace. It asks for each state by itself, because a list of all states begins with
