@@ -147,8 +147,8 @@ func (a *app) cli(args []string) *cli.App {
 // prepare adds the common flags and the common checks to a command and its subcommands.
 func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 	path := strings.TrimSpace(parent + " " + cmd.Name)
-	cmd.OnUsageError = func(_ *cli.Context, err error, _ bool) error {
-		return cmdline.FlagError(path, cmd.Flags, err)
+	cmd.OnUsageError = func(c *cli.Context, err error, _ bool) error {
+		return cmdline.FlagError(path, cmd.Flags, c.App.Commands, err)
 	}
 	if len(cmd.Subcommands) > 0 {
 		for _, sub := range cmd.Subcommands {

@@ -19,7 +19,7 @@ func MissingFile(err error) error {
 	list, _ := os.ReadDir(filepath.Clean(dir + ".")) // without the list there is no suggestion
 	best, least := "", 1+len(name)/4                 // more differences make a different name
 	for _, e := range list {
-		if d := editDistance(strings.ToLower(name), strings.ToLower(e.Name())); !e.IsDir() && d <= least {
+		if d := EditDistance(strings.ToLower(name), strings.ToLower(e.Name())); !e.IsDir() && d <= least {
 			best, least = e.Name(), d-1
 		}
 	}
@@ -29,9 +29,9 @@ func MissingFile(err error) error {
 	return Errorf("%v", err)
 }
 
-// editDistance returns the number of letters that must be added, removed or replaced to turn a
+// EditDistance returns the number of letters that must be added, removed or replaced to turn a
 // into b.
-func editDistance(a, b string) int {
+func EditDistance(a, b string) int {
 	x, y := []rune(a), []rune(b)
 	row := make([]int, len(y)+1)
 	for j := range row {

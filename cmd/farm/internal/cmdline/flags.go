@@ -176,13 +176,16 @@ func FlagText(f cli.Flag) string {
 var wrongValue = regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
 
 // otherSpellings has flags that users know from other commands and programs, with the flag that they mean.
-var otherSpellings = map[string]string{"gpu": "--resource gpu=N", "gpus": "--resource gpu=N", "mem": "--memory", "cores": "--cpus", "addr": "--join"}
+var otherSpellings = map[string]string{
+	"gpu": "--resource gpu=N", "gpus": "--resource gpu=N", "mem": "--memory", "cores": "--cpus", "addr": "--join",
+	"namespace": "--ns", "output": "--out", "input": "--in",
+}
 
 // concurrencyFlag matches the flags with which other programs limit their processes.
 var concurrencyFlag = regexp.MustCompile(`^(P[0-9]*|j[-+].*|max-procs|parallel|concurrency)$`)
 
-// FlagError returns the error for wrong flags of a verb. err is the error of the flag parser.
-func FlagError(path string, flags []cli.Flag, err error) error {
+// FlagError returns the error for wrong flags of a verb. verbs has all verbs of farm, and err is the error of the flag parser.
+func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) error {
 	if m := wrongValue.FindStringSubmatch(err.Error()); m != nil {
 		value, name, reason := m[1], m[2], m[3]
 		if reason == "parse error" {
@@ -210,8 +213,10 @@ func FlagError(path string, flags []cli.Flag, err error) error {
 		hint = "; -j N runs at most N inputs at once"
 	} else if has(meant) {
 		hint = fmt.Sprintf("; did you mean %s?", otherSpellings[name])
-	} else if s := cli.SuggestFlag(flags, name, true); s != "" {
-		hint = fmt.Sprintf("; did you mean %s?", s)
+	} else if similar := SimilarFlag(flags, name); similar != "" {
+		hint = fmt.Sprintf("; did you mean %s?", Dashed(similar))
+	} else {
+		hint = ownersHint(verbs, name)
 	}
 	return UsageErrorf("%s has no flag %s%s", path, Dashed(name), hint)
 }

@@ -70,7 +70,7 @@ func findFlag(flags []cli.Flag, name string) cli.Flag {
 // unknownSetting returns the error for a name that no flag has. spell converts the name of a flag
 // to its form in the source.
 func unknownSetting(flags []cli.Flag, origin, name string, spell func(string) string) error {
-	if similar := strings.TrimLeft(cli.SuggestFlag(flags, strings.ToLower(name), true), "-"); similar != "" {
+	if similar := cmdline.SimilarFlag(flags, name); similar != "" {
 		return cmdline.UsageErrorf("%s is not a setting; did you mean %s?", origin, spell(similar))
 	}
 	return cmdline.UsageErrorf("%s is not a setting", origin)
