@@ -116,6 +116,29 @@ func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
 	cfg.Slurm.OnlyCommands = slices.Equal(allowed, []kinds.Name{kinds.Command})
 }
 
+// addSSH gives the workers of --ssh the defaults that they have in "farm run --ssh".
+func (o *workerOptions) addSSH(c *cli.Context, cfg *remote.Config) {
+	if _, has := o.labels[remote.ViaLabel]; !has {
+		cfg.Flags = append(cfg.Flags, "--label="+remote.SSHLabel)
+	}
+	if !c.IsSet("log-level") && !c.IsSet("log-format") {
+		cfg.Flags = append(cfg.Flags, "--log-level=warn")
+	}
+}
+
+// notifier returns the function that shows the notices about the hosts. They are plain messages, as
+// in "farm run --ssh", unless the user has chosen a format for the log.
+func (o *workerOptions) notifier(c *cli.Context) func(remote.Notice) {
+	isLog := c.IsSet("log-format")
+	return func(n remote.Notice) {
+		if isLog {
+			o.log.Log(c.Context, n.Level, n.String())
+		} else if o.log.Enabled(c.Context, n.Level) {
+			fmt.Fprintf(o.logQueue, "farm: %s\n", console.Visible(n.String()))
+		}
+	}
+}
+
 // keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C then ends them.
 func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	conn, err := connect.New(a.io).ConnectRunning(c.Context, cmp.Or(c.String("join"), os.Getenv(cmdline.AddrEnv)))
@@ -127,10 +150,12 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	out := &lineQueue{to: a.io.Out}
 	defer out.flush()
 	cfg := remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
-		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
+		Notify: o.notifier(c),
 		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }}
 	if o.slurm.Used {
 		o.addSlurm(c, &cfg)
+	} else {
+		o.addSSH(c, &cfg)
 	}
 	fleet, err := remote.Start(c.Context, conn.Client, cfg)
 	if err != nil {
@@ -154,6 +179,7 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	case <-stopping.Done():
 	}
 	fleet.Drain()
+	cfg.Notify(remote.Notice{Text: "the workers take no new tasks, and end after their running attempts"})
 	select {
 	case <-fleet.Ended():
 	case <-hurry.Done():
