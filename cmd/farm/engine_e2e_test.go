@@ -147,7 +147,7 @@ func TestLocalFarmKeepsItsLogStore(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	u.want(0, "", "set", "a", "n", "7")
-	if got := u.withEnv("FARM_LOG_STORE=boltdb").want(0, "keeps its log store", "get", "a", "n"); got != "7" {
+	if got := u.withEnv("FARM_LOG_STORE=boltdb").want(0, `"farm dev --dir FOLDER", or stop this farm and remove`, "get", "a", "n"); got != "7" {
 		t.Errorf("n is %q", got)
 	}
 }

@@ -27,7 +27,9 @@ func LogStoreArgs(streams *console.Streams, dir string) ([]string, error) {
 	for _, node := range entries {
 		stored, err := os.ReadFile(filepath.Join(dir, node.Name(), "raft", "log-store"))
 		if err == nil && strings.TrimSpace(string(stored)) != kind {
-			streams.Message("the farm in %s keeps its log store, because %s=%s applies only to a new farm", dir, logStoreVariable, kind)
+			const text = `the farm in %s keeps its log store, because %s=%s applies only to a new farm; to start a new farm, ` +
+				`use "farm dev --dir FOLDER", or stop this farm and remove %[1]s with all its data`
+			streams.Message(text, dir, logStoreVariable, kind)
 			return nil, nil
 		}
 	}
