@@ -71,6 +71,10 @@ var worksOfLevel11 = []changedWork{
 		what: "the first to finish of a loop and a later job", begin: beginLoopAndJob, finish: finishLoopAndJob,
 		before: "job", across: "loop", after: "loop",
 	},
+	{
+		what: "the start of a task with a lower priority than a loop", begin: beginLoopAboveTask, finish: finishLoopAboveTask,
+		before: "during the loop", across: "after the loop", after: "after the loop",
+	},
 }
 
 // Nodes of the last release and of this version follow the old rules alike, whichever leads. The new
@@ -240,4 +244,30 @@ func drainDuringStretch(m *mixed, name string) string {
 	m.mustRun("node", "drain", "--undo", strings.TrimSpace(holder))
 	m.must(m.DropLoop(m.ctx, id))
 	return fmt.Sprint(l.Losses)
+}
+
+// beginLoopAboveTask submits a loop of two members and a task with a lower priority, which wait for the
+// worker of finishLoopAboveTask. Each asks for one of its two CPUs, so that it gets nothing in advance.
+func beginLoopAboveTask(m *mixed, name string) {
+	id := name + "-seats"
+	m.mustRun("exec", id+"{0..1}", "n := 0")
+	m.mustRun("exec", "--detach", "--id", id, "--label", "for="+id, "--cpus", "1", "--rounds", "3", "--store-every", "1h", id+"{0..1}", "n++")
+	m.mustRun("submit", "--detach", "--id", id+"-task", "--label", "for="+id, "--cpus", "1", "--priority", "-1", "-c", "1")
+}
+
+func finishLoopAboveTask(m *mixed, name string) string {
+	id := name + "-seats"
+	join := strings.Join(m.nodes.Addrs(), ",")
+	stop := startWorker(m.t, m.prepare(current, "worker", "--join", join, "--name", id, "--label", "for="+id, "--slots", "2", "--cpus", "2"))
+	m.mustRun("task", "wait", id)
+	m.mustRun("task", "wait", id+"-task")
+	stop()
+	loop, err := m.Loop(m.ctx, id)
+	m.must(err)
+	task, err := m.Get(m.ctx, id+"-task")
+	m.must(err)
+	if task.Started.Before(loop.Changed) {
+		return "during the loop"
+	}
+	return "after the loop"
 }

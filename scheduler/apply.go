@@ -93,6 +93,7 @@ func (s *State) Advance(now int64) {
 	} else {
 		s.applyDue(previous)
 	}
+	s.footholds.reviewDue(s.moment())
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.memory.recountChanged(s.rec, s.Level)
@@ -181,6 +182,7 @@ func (s *State) NextDeadline() (at int64) {
 		next(spares[0].until)
 	}
 	s.steps.eachDeadline(next)
+	s.footholds.eachDeadline(next)
 	if due := s.steps.journals.nextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
@@ -328,6 +330,7 @@ func (s *State) Step(c Command) Result {
 		}
 		row.reviewPlaces(s, c)
 		s.holders.dropStranded(c, s.moment())
+		s.footholds.followCommand(c, s.moment())
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()

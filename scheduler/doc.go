@@ -44,6 +44,7 @@
 //	removals        the removed jobs of which tasks may remain
 //	steps           the steps and loops, with their stretches and journals
 //	holders         the workers with drafts, and the tasks that are bound to those that drain
+//	footholds       the slots that running loops keep
 //	workers         the workers with their tasks
 //	health          the failures of each work on each worker
 //	queues          the settings and limits of queues
@@ -148,6 +149,7 @@
 //	openStep       records the loop, after the client has checked its options (tasks/loop_stores.go)
 //	advanceLoop    begins a round when all tasks of the round before have succeeded
 //	beginStretch   opens a stretch, if the loop has an interval and an ordinary round has succeeded
+//	layOut         gives the members their holders, on the slots that the loop keeps (steps_foothold.go)
 //	createCells    creates the parts, which are assigned like other tasks
 //	placeOnDraft   keeps a member with a draft on its holder, even if that drains (steps_stretch_end.go)
 //	DraftOf        gives the leader the stretch and the member's count of tasks, for the assignment

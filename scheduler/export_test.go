@@ -1,5 +1,7 @@
 package scheduler
 
+import "cmp"
+
 // ScaleRetention divides the greatest numbers of finished tasks. A state that is loaded has the usual limits again.
 func (s *State) ScaleRetention(divisor uint64) {
 	s.retention.limits = usualRetentionLimits()
@@ -57,7 +59,69 @@ func CheckInvariants(s *State) error {
 	return s.CheckRecords(neverStop)
 }
 
-// WantSpread lets a loop store its stretch after the present round and spread its members, at any level.
+// Seat is the part of a worker that a loop keeps.
+type Seat struct {
+	Priority     int32
+	Slots, Share int
+}
+
+// From returns the number of slots that are kept from a priority.
+func (s Seat) From(priority int32) int {
+	return map[int]int{-1: s.Slots, 0: s.Share}[cmp.Compare(priority, s.Priority)]
+}
+
+// SeatsOf returns the seats of a loop by their workers.
+func SeatsOf(s *State, loop string) map[string]Seat {
+	seats := map[string]Seat{}
+	if x := s.steps.open[loop]; x != nil {
+		for _, k := range x.foothold.seats {
+			seats[k.worker] = Seat{x.foothold.priority, k.slots, k.share}
+		}
+	}
+	return seats
+}
+
+// IsKeptFrom reports whether a loop keeps slots of a worker from a task.
+func IsKeptFrom(s *State, w *Worker, t *TaskRecord) bool {
+	return s.footholds.loopInTheWay(w, t) != nil
+}
+
+// IsShutOutByShares reports whether a candidate has workers, but loops with its priority have all their slots as shares.
+func IsShutOutByShares(s *State, t *TaskRecord) (isShutOut bool) {
+	for _, w := range s.workers.list {
+		if !t.placing.IsCandidate() || !w.place.Suits(&t.placing) {
+			continue
+		}
+		shares := 0
+		for _, x := range s.steps.loops {
+			if x.foothold.priority == t.Priority {
+				shares += x.foothold.seatOn(w.ID).share
+			}
+		}
+		if shares < int(w.Slots) {
+			return false
+		}
+		isShutOut = true
+	}
+	return isShutOut
+}
+
+// WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
+func WaitsForItsHolder(s *State, t *TaskRecord) bool {
+	x := s.steps.stretchOf(t)
+	return s.DraftOf(t).Count > 0 || (x != nil && x.foothold.seatOn(t.Worker).usable > 0)
+}
+
+// IsQueuePaused reports whether the queue of a submission is paused.
+func IsQueuePaused(s *State, c *Submit) bool {
+	q := s.placement.Queue(c.Options.queue())
+	return q != nil && q.IsPaused()
+}
+
+// CapacityOf returns the number of tasks that an empty worker would get, including those in advance.
+func CapacityOf(w *Worker) int { return int(w.Slots) * (1 + w.ahead()) }
+
+// WantSpread lets a loop store its stretch after the present round, at any level.
 func WantSpread(s *State, loop string) {
 	if h := &s.steps.open[loop].stretch; h.phase == drafting {
 		h.wanted = bySpareWorker

@@ -49,7 +49,11 @@ func (h *history) changeWorkers() {
 	if drafted != nil && h.uses("drain a holder", 3) {
 		h.send("", &DrainWorker{Worker: drafted.Worker, Drain: true})
 	}
-	if name := oneOf(h, "joining worker", "w1", "w2"); drafted != nil && h.s.Worker(name) == nil && h.uses("join a worker", 3) {
+	name := oneOf(h, "joining worker", "w1", "w2")
+	if !h.plan.allows("third worker") {
+		name = "w1"
+	}
+	if drafted != nil && h.s.Worker(name) == nil && h.uses("join a worker", 3) {
 		h.startWorker(name)
 	}
 }
@@ -75,7 +79,7 @@ func (w *lossWatch) follow(h *history, e *event) {
 
 func TestGeneratedPlannedEndsCostNoRound(t *testing.T) {
 	only := &subject{name: "planned ends", isPure: true,
-		features: []string{"loop", "stop a loop", "continued loop", "submit", "message", "resources", "prepared namespaces", "small portions", changingWorkers},
+		features: []string{"loop", "stop a loop", "continued loop", "submit", "message", "resources", "prepared namespaces", "small portions", "third worker", keptSlots, changingWorkers},
 		frequent: []string{"run rounds", "store now and then", "shared entry", "drain a holder", "leave after the store", "join a worker"}}
 	var watch lossWatch
 	for seed := range seeds.Range(25, 200) {
@@ -158,27 +162,5 @@ func expectStoreBeforeAnEnd(e *evidence, want view) {
 		offer := w.Offer
 		offer.Ends += 30*second - 3*second - 2*(p.round+p.store)
 		h.s.Step(&WorkerOffers{Worker: w.ID, Incarnation: w.Incarnation, Offer: offer})
-	}))
-}
-
-// expectStoreForASpareWorker lets the older level store and spread a loop. It knows only slots.
-func expectStoreForASpareWorker(e *evidence, want view) {
-	if e.command == nil || (e.s.Worker("w1") == nil && e.s.Worker("w2") == nil) {
-		return
-	}
-	e.wantAll(want, e.replayed(func(h *history, c Command) {
-		t, x := h.lastTaskOfLoop(c)
-		if t == nil || h.s.Clock < x.StoredAt+30*second {
-			return
-		}
-		members := map[string]uint32{}
-		for _, name := range x.Group {
-			members[h.s.Namespace(name).Worker]++
-		}
-		isCrowded := func(w *Worker) bool { return members[w.ID] > w.Slots }
-		isSpare := func(w *Worker) bool { return w.ID != "h" && members[w.ID] == 0 && w.Busy() < int(w.Slots) }
-		if slices.ContainsFunc(h.s.Workers(), isCrowded) && slices.ContainsFunc(h.s.Workers(), isSpare) {
-			WantSpread(h.s, x.ID)
-		}
 	}))
 }

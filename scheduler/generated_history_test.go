@@ -55,6 +55,7 @@ type history struct {
 	trace          []string
 
 	hasStretches, hasChangingWorkers bool // see changingWorkers
+	hasKeepingLoops, hasOtherWorkers bool // see keptSlots
 }
 
 type replica struct {
@@ -75,7 +76,7 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), &commonTurns{}, bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}}
+	return []promise{newMail(), newInputOrder(), newTurns(), &commonTurns{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}}
 }
 
 type faultKind string
@@ -309,6 +310,9 @@ func (h *history) send(token string, c Command) bool {
 // avoids reports whether a command would lead to a situation that the plan does not allow.
 func (h *history) avoids(c Command) bool {
 	if !h.plan.allows(changingWorkers) && h.mixesStretchesAndWorkers(c) {
+		return true
+	}
+	if !h.plan.allows(keptSlots) && h.mixesLoopsAndWorkers(c) {
 		return true
 	}
 	if !h.plan.allows("ID of a removed task") && slices.ContainsFunc(claimedIDs(c), h.isDismissed) {

@@ -11,7 +11,7 @@ import (
 
 var level11 = levelPair{
 	newer:       11,
-	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers},
+	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers, keptSlots},
 	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch"},
 	// No turn may change anything if slots are plenty, if all work has one owner, or among single tasks.
 	// Turns still reorder the starts of one command. A line then gets other tasks in advance if one of
@@ -59,8 +59,19 @@ var level11 = levelPair{
 	}, {
 		reason:      "a loop stores early to use a further worker",
 		ordinaryUse: "TestWorkerThatCannotHelpCausesNoStore",
-		needs:       "loop, run rounds, store now and then, join a worker, scarce workers, " + changingWorkers,
+		needs:       "loop, run rounds, store now and then, long interval, join a worker, scarce workers, kept slots, " + changingWorkers,
+		seed:        63,
 		expect:      expectStoreForASpareWorker,
+	}, {
+		reason:      "a stretch lays its members out in proportion to the slots",
+		ordinaryUse: "TestLargeMembersMoveOnlyForAGain",
+		needs:       "loop, run rounds, store now and then, join a worker, prepared namespaces, scarce workers, kept slots, " + changingWorkers,
+		expect:      expectLayout,
+	}, {
+		reason:      "a running loop keeps its slots from a lower priority",
+		ordinaryUse: "TestHaltedLoopKeepsNothing",
+		needs:       "loop, task below a loop, scarce workers, kept slots",
+		expect:      expectKeptSlots,
 	}, {
 		reason:      "tasks outside jobs take turns with the jobs of other tokens",
 		ordinaryUse: "TestEverybodyGetsATurn",

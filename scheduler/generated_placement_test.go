@@ -229,7 +229,7 @@ func (b bookings) follow(h *history, e *event) {
 		}
 	}
 	for _, x := range e.effects {
-		waitsOnHolder := x.Kind == Assigned && h.s.DraftOf(x.Task).Count > 0 // that worker starts it when it has the resources
+		waitsOnHolder := x.Kind == Assigned && WaitsForItsHolder(h.s, x.Task) // that worker starts it when it has the resources
 		if x.Kind == Assigned && x.Task.State == Running && !waitsOnHolder {
 			b.check(h, h.s.Worker(x.Worker), x.Task)
 		}

@@ -9,10 +9,11 @@ import (
 
 // sightings has the facts from the past of the older farm that its state forgets.
 type sightings struct {
-	tasks map[string]*sighting // the newest task with each stable ID
-	steps map[string]*stepLife
-	heirs map[string]string // by the token whose work they have received
-	turns pastTurns
+	tasks   map[string]*sighting // the newest task with each stable ID
+	steps   map[string]*stepLife
+	heirs   map[string]string // by the token whose work they have received
+	turns   pastTurns
+	layouts layouts
 }
 
 // sighting is a task with its past.
@@ -52,7 +53,7 @@ const (
 
 func newSightings() *sightings {
 	return &sightings{tasks: map[string]*sighting{}, steps: map[string]*stepLife{}, heirs: map[string]string{},
-		turns: pastTurns{ended: map[string]waitBegin{}}}
+		turns: pastTurns{ended: map[string]waitBegin{}}, layouts: layouts{homes: map[string]string{}}}
 }
 
 // of returns the past of a task that has been seen.
@@ -75,6 +76,7 @@ func (s *sightings) follow(h *history, e *event) {
 	}
 	s.noteTasks(h, slices.Concat(ended, h.live()))
 	s.turns.follow(h)
+	s.layouts.follow(h, e)
 	if e.result.Code == OK {
 		s.followCommand(h, e.command)
 	}

@@ -151,6 +151,12 @@ func (h *history) driveOn(id string) {
 
 // runLoop begins, continues or resumes a loop.
 func (h *history) runLoop(id string) bool {
+	if h.submitBelowLoop(id) {
+		return true
+	}
+	if h.runsAnotherLoop(id) {
+		return false
+	}
 	c := &OpenStep{ID: id, Group: h.group(id), Rounds: uint64(1 + h.roll("rounds", 3))}
 	for _, name := range c.Group { // the client refuses two loops in one namespace
 		if _, loops := h.s.StepsIn(name); slices.ContainsFunc(loops, func(other string) bool { return other != id }) {
@@ -162,8 +168,12 @@ func (h *history) runLoop(id string) bool {
 	if !h.plan.allows("loop with retries") {
 		c.Task.Retries = 0
 	}
+	h.avoidFoothold(c)
 	if h.uses("store now and then", 2) {
 		c.StoreEvery = oneOf(h, "interval", second/2000, 60*second, 60*second)
+		if h.uses("long interval", 2) {
+			c.StoreEvery = 3600 * second
+		}
 		c.Rounds += uint64(2 + h.roll("further rounds", 8))
 	}
 	if x := h.s.StepInfo(id, nil); x != nil && x.Rounds > 0 {

@@ -19,6 +19,7 @@ import (
 //	services, access, operation
 //	stretches                  loops that store now and then, with their promises
 //	ends                       workers that leave or join during such loops
+//	footholds                  the slots that loops keep, and the layout of their members
 //	queries, damage            two larger actions: all questions, and commands with a wrong byte
 //	options                    what a submission can ask for
 //	workers, reports           what workers and the code on them do

@@ -151,6 +151,9 @@ func (u *commonTurns) couldReplace(h *history, t, started *TaskRecord) bool {
 	}
 	w := h.s.Worker(started.Worker)
 	isLacking := func(need string) bool { return !slices.Contains(w.Has, need) }
+	if IsKeptFrom(h.s, w, t) {
+		return false
+	}
 	suits := w.By == "" && !w.ServesHandlers() && !slices.ContainsFunc(t.Needs(), isLacking)
 	return suits && waitsForAnyWorker(h, t)
 }

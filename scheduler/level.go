@@ -425,8 +425,9 @@ const (
 	// plannedEnds is the level from which a loop stores its stretch before a worker leaves on purpose.
 	// See steps_stretch_end.go.
 	plannedEnds = 11
-	// spreadStretches is the level from which a loop stores early to use a further worker. See steps_stretch_spread.go.
-	spreadStretches = 11
+	// keptSeats is the level from which a running loop keeps slots, lays its members out on them, and
+	// stores early to use other ones. See steps_foothold.go.
+	keptSeats = 11
 	// awaitedStretches is the level from which the farm waits for the drafts of a silent worker. See steps_stretch_patience.go.
 	awaitedStretches = 11
 	// commonTurns is the level from which loops and the tasks outside jobs take turns too. See job_turn.go.

@@ -53,16 +53,30 @@ func (d *namespaceStore) lostWith(w *Worker, tasks []*TaskRecord, level uint64) 
 	return lost
 }
 
+// place makes a worker the holder of a namespace without running tasks. A change of the worker begins a new epoch.
+func (d *namespaceStore) place(n *NamespaceRecord, w *Worker, lastEpoch *uint64) {
+	if n.Worker != w.ID || n.Incarnation != w.Incarnation {
+		*lastEpoch++
+		n.Epoch = *lastEpoch
+		n.Worker, n.Incarnation = w.ID, w.Incarnation
+		d.touch(n)
+	}
+}
+
 // preferHolder returns the worker for the first task of a namespace. chosen is the choice of the placement.
 // n and chosen can be nil.
 func (d *namespaceStore) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
 	h := prefer.Holder
 	wouldMove := chosen != nil && h != nil && h != chosen
+	if wouldMove && prefer.Bound {
+		return h
+	}
 	if level < stayingNamespaces || !wouldMove || n.Bytes < d.largeBytes {
 		return chosen
 	}
 	hasWaited := t.Attempt >= t.Failures+maxStays
-	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !h.CanQueue(&t.placing, maxAhead) {
+	canWait := h.CanQueue(&t.placing, maxAhead) && h.LetsQueue(&t.placing, prefer.Loop)
+	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !canWait {
 		return chosen
 	}
 	isOfLoop := level >= plannedEnds && t.link() != nil && t.link().inLoop

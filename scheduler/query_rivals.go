@@ -191,6 +191,9 @@ func (r *rivals) describeAhead(t *TaskRecord) string {
 	if !t.placing.IsCandidate() || r.Of(t).Code != waiting.Busy {
 		return ""
 	}
+	if kept := r.describeKept(t); kept != "" {
+		return kept
+	}
 	var ahead []*TaskRecord
 	for _, other := range r.state.placement.Ahead(&t.placing) {
 		ahead = append(ahead, other.Owner.(*TaskRecord))
@@ -208,6 +211,31 @@ func (r *rivals) describeAhead(t *TaskRecord) string {
 		waitsForJob := other.isSingle() && other.earlierJobOfItsToken(ahead[:i]) != nil
 		if t.placing.MustFollow(&other.placing) || (waitsForJob && t.placing.SharesLimit(&other.placing)) {
 			return "; it is behind " + r.nameOf(other) + ", which has the same key, limit or counted resource"
+		}
+	}
+	return ""
+}
+
+// describeKept is like describeAhead for a task whose worker has a free slot that a loop keeps. Behind a
+// loop with a higher priority, the slot need not be free, because the task would not get it anyway.
+func (r *rivals) describeKept(t *TaskRecord) string {
+	if !r.state.placement.KeepsSlots() || !t.placing.Pool().IsOrdinary() {
+		return ""
+	}
+	for _, server := range r.state.placement.Servers(&t.placing) {
+		x := r.state.footholds.loopInTheWay(server.Owner.(*Worker), t)
+		if x == nil {
+			continue
+		}
+		name := "loop " + x.id
+		if r.anonymous || !r.token.seesStep(x) {
+			name = "another loop"
+		}
+		switch {
+		case x.foothold.priority > t.Priority:
+			return "; " + name + " has a higher priority, and keeps its slots between rounds"
+		case server.HasFreeSlot():
+			return "; " + name + " keeps the free slots for its next round"
 		}
 	}
 	return ""

@@ -120,6 +120,7 @@ type State struct {
 
 	steps       stepStore
 	holders     draftHolders
+	footholds   footholds
 	latecomers  latecomers
 	workers     workerList
 	health      workerHealth
@@ -257,6 +258,7 @@ func (s *State) loadLive(live []*TaskRecord) error {
 	}
 	s.loadCandidates(live)
 	s.loadTurns()
+	s.footholds.loaded()
 	s.namespaces.countLines()
 	s.namespaces.adaptLarge(s.Level)
 	s.placement.Loaded()
@@ -313,6 +315,8 @@ func emptyState(rec Records) *State {
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps = &s.steps
 	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks}
+	s.footholds = footholds{draftHolders: &s.holders, placement: p, tokens: &s.access.tokens, health: &s.health,
+		deployments: &s.deployments, counters: &s.counters}
 	s.Level = FirstLevel
 	return s
 }

@@ -23,6 +23,7 @@ import (
 //	steps_order.go   messages are held until they may run
 //	steps_loop.go    rounds
 //	steps_stretch.go rounds whose variables are stored together
+//	steps_foothold.go the slots that a running loop keeps
 //	steps_resume.go  failed tasks run again with other code
 //	steps_end.go     ChangeStep stops, undoes or removes a step
 //	steps_undo.go    an undo keeps the messages of senders that it does not restore
@@ -66,8 +67,9 @@ type stepRecord struct {
 	task  *Submit  // the cell of a loop, or the code and options of a resumption; can be nil
 
 	stepProgress
-	parts   []partFlags // by position
-	stretch stretches
+	parts    []partFlags // by position
+	stretch  stretches
+	foothold foothold
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
@@ -222,6 +224,7 @@ func (s *State) advanceStep(x *stepRecord) {
 		s.admitBehindCells(x)
 	}
 	x.gates, x.stalled = nil, nil
+	s.footholds.releaseIfHalted(x, s.moment())
 	switch {
 	case s.steps.open[x.id] != x: // it was removed
 	case x.isOver(s.Clock):

@@ -52,7 +52,9 @@ func (s *State) advanceLoop(x *stepRecord) {
 		if x.hasSucceeded() || x.stopping || x.failed > 0 {
 			return
 		}
+		seats := s.footholds.prepareStretch(x, s.moment())
 		s.beginStretch(x)
+		s.footholds.layOut(seats, s.moment())
 		x.beginRound(s.moment())
 	}
 	s.createCells(x)

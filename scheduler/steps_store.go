@@ -136,6 +136,11 @@ func (l *stepStore) changed(x *stepRecord, now int64) {
 		x.pending = true
 		l.pending = append(l.pending, x)
 	}
+	l.touch(x)
+}
+
+// touch marks an open step for Settle.
+func (l *stepStore) touch(x *stepRecord) {
 	if !x.dirty {
 		x.dirty = true
 		l.dirty = append(l.dirty, x)
@@ -367,6 +372,7 @@ const (
 	tagShortage    = 16
 	tagRestart     = 20
 	tagHadInterval = 25
+	tagFoothold    = 35
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -387,6 +393,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.hadInterval {
 		b = wire.AppendBytes(wire.AppendUint(b, tagHadInterval), nil)
 	}
+	if x.foothold.exists() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagFoothold), x.foothold.append(nil))
+	}
 	return b
 }
 
@@ -403,6 +412,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.continued, x.interrupted, x.repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadInterval:
 		x.hadInterval = true
+	case tagFoothold:
+		x.foothold.read(value)
 	default:
 		return wire.ErrCorrupt
 	}

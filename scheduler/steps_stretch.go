@@ -28,7 +28,7 @@ import (
 //	steps_stretch_loss.go      losses and failures
 //	steps_stretch_end.go       workers that leave on purpose
 //	steps_stretch_stranded.go  rounds that such a worker would await in vain
-//	steps_stretch_spread.go    workers that join
+//	steps_foothold_layout.go   the holders of the members, and workers that join
 //	steps_stretch_patience.go  workers that are silent
 //	steps_stretch_gate.go      other work in a member
 //	steps_stretch_check.go     what a loop with stretches cannot do
@@ -61,6 +61,8 @@ const (
 	byShortage
 	byDrainingWorker
 	bySpareWorker
+
+	byTurn storeCause = 15
 )
 
 // Limits of stretches.
@@ -174,7 +176,7 @@ func (s *State) obstacleToStretch(x *stepRecord) storeCause {
 			return byDrainingWorker
 		}
 	}
-	return noCause
+	return x.foothold.wish(s.Clock)
 }
 
 // endDraftedRound follows a complete round of a stretch with the next one, or with the store.
@@ -236,7 +238,6 @@ func (s *State) keepChanges(n *NamespaceRecord, t *TaskRecord, c *Complete) {
 	if c.Files != nil && h.wanted == noCause { // frames and models should not wait for the interval
 		h.wanted = byFiles
 	}
-	s.holders.seekSpareWorker(x, t, s.mayReceiveInputs, s.moment())
 }
 
 // followMessage asks for a store before the wave of a new message, unless that can run on a draft.

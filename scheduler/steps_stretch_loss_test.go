@@ -99,11 +99,13 @@ func TestLostStretchIsDroppedInPortions(t *testing.T) {
 	})
 }
 
-// A member without variables exists only from its first cell of the stretch on.
+// A member without variables exists only from its first cell of the stretch on, unless a layout gives
+// it a holder. A queue with a limit has no layout.
 func TestLossBeforeAMemberExists(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		loop := stretchedLoop(9, false)
 		loop.Group = []string{"c0", "empty"}
+		s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(8))})
 		s.do(loop)
 		s.do(s.logReport(s.state.Head("c0").ID))
 		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})

@@ -110,6 +110,7 @@ var storeCauses = map[storeCause]string{
 
 	byDrainingWorker: "its workers are drained or stop",
 	bySpareWorker:    "further workers can take its namespaces",
+	byTurn:           "other work has its turn on its workers",
 }
 
 func (x *stepRecord) describeStretches() StretchInfo {

@@ -111,7 +111,6 @@ func (s *State) advanceCommit(x *stepRecord) {
 	if h.cursor < uint64(len(x.group)) {
 		return
 	}
-	s.holders.spreadMembers(x)
 	s.releaseMembers(x)
 	h.enter(closed)
 	h.pace.stopClock(s.Clock, &h.pace.store)

@@ -89,6 +89,7 @@ func (s *State) assignCandidates() (barred bool) {
 		n := s.namespaces.get(t.Home())
 		prefer := placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level), Unwanted: t.setbacks().workers()}
 		prefer.Until = max(t.neededUntil(s.Clock), s.steps.roundUntil(t, s.Clock))
+		s.footholds.guide(t, n, &prefer)
 		switch w := s.namespaces.preferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
 		case s.mustHold(t):
@@ -175,14 +176,9 @@ func takeFirst[T any](list *[]T) T {
 	return first
 }
 
-// placeNamespace assigns a namespace to a worker. A change of the worker begins a new epoch.
+// placeNamespace assigns a namespace and its first tasks to a worker.
 func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
-	if n.Worker != w.ID || n.Incarnation != w.Incarnation {
-		s.Epoch++
-		n.Epoch = s.Epoch
-		n.Worker, n.Incarnation = w.ID, w.Incarnation
-		s.namespaces.touch(n)
-	}
+	s.namespaces.place(n, w, &s.Epoch)
 	s.assignMore(n)
 }
 

@@ -71,6 +71,9 @@ func (s *State) mayGetInAdvance(w *Worker, t *TaskRecord) bool {
 	if s.Level >= committedSideEffects && t.canActOutside(w) {
 		return false
 	}
+	if t.tenant() == 0 && w.place.OwesKeptSlot(t.Priority) {
+		return false
+	}
 	return !s.workers.isLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
 }
 

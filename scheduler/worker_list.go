@@ -126,7 +126,7 @@ func (l *workerList) attach(t *TaskRecord, w *Worker, shared bool, level uint64)
 	w.addBusy(t)
 	w.place.Exclusive = w.place.Exclusive || t.suspect(level)
 	l.running++
-	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
+	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared, Loop: t.tenant(), Line: t.Home()}
 }
 
 // detach is the opposite of attach.
@@ -138,7 +138,7 @@ func (l *workerList) detach(t *TaskRecord, shared bool, level uint64) placement.
 		w.findSuspect(level)
 	}
 	l.running--
-	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
+	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared, Loop: t.tenant(), Line: t.Home()}
 }
 
 // ---- records ----

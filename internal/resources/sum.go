@@ -1,5 +1,7 @@
 package resources
 
+import "maps"
+
 // WholeCPU is one CPU in the unit of Capacity.CPU.
 const WholeCPU = 1_000_000
 
@@ -72,12 +74,57 @@ func (s *Sum) Fits(offer Amounts, slots int, requirement Amounts) bool {
 			return false
 		}
 	}
-	need, free := Share(offer, slots), s.Free(offer, slots)
+	need, free := needOf(offer, slots, requirement), s.Free(offer, slots)
+	return need.CPU <= free.CPU && need.Memory <= free.Memory
+}
+
+// Plus returns the sum with count further attempts that have the given requirement.
+func (s *Sum) Plus(requirement Amounts, count int) Sum {
+	c := s.clone()
+	c.change(requirement, int64(count))
+	return c
+}
+
+// Minus returns the sum without some of its attempts.
+func (s *Sum) Minus(part *Sum) Sum {
+	c := s.clone()
+	c.change(part.asked, -1)
+	c.noCPUs, c.noMemory = s.noCPUs-part.noCPUs, s.noMemory-part.noMemory
+	return c
+}
+
+func (s *Sum) clone() Sum {
+	c := *s
+	c.asked.Counted = maps.Clone(s.asked.Counted)
+	return c
+}
+
+// Room returns the number of further attempts with a requirement that Fits would allow. It returns
+// at most the number of slots. The caller checks that so many are free.
+func (s *Sum) Room(offer Amounts, slots int, requirement Amounts) int {
+	room := int64(slots)
+	limit := func(free, need int64) {
+		if need > 0 {
+			room = min(room, free/need)
+		}
+	}
+	for name, n := range requirement.Counted {
+		limit(int64(offer.Counted[name])-int64(s.asked.Counted[name]), int64(n))
+	}
+	need, free := needOf(offer, slots, requirement), s.Free(offer, slots)
+	limit(free.CPU, need.CPU)
+	limit(free.Memory, need.Memory)
+	return int(max(room, 0))
+}
+
+// needOf returns the CPUs and the memory with which an attempt counts.
+func needOf(offer Amounts, slots int, requirement Amounts) Capacity {
+	need := Share(offer, slots)
 	if requirement.CPUs > 0 {
 		need.CPU = int64(requirement.CPUs) * WholeCPU
 	}
 	if requirement.Memory > 0 {
 		need.Memory = requirement.Memory
 	}
-	return need.CPU <= free.CPU && need.Memory <= free.Memory
+	return need
 }

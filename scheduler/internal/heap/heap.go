@@ -73,6 +73,16 @@ func Update[T Item[T]](h *Heap[T], x T, in bool) {
 	}
 }
 
+// Walk calls visit for the top of a heap, and then for the items below each one for which it has returned true.
+func Walk[T Item[T]](h Heap[T], visit func(T) bool) { walk(h, 0, visit) }
+
+func walk[T Item[T]](h Heap[T], i int, visit func(T) bool) {
+	if i < len(h) && visit(h[i]) {
+		walk(h, 2*i+1, visit)
+		walk(h, 2*i+2, visit)
+	}
+}
+
 func up[T Item[T]](h Heap[T], i int) {
 	for i > 0 && h[i].Before(h[(i-1)/2]) {
 		swap(h, i, (i-1)/2)

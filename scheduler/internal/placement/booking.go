@@ -7,6 +7,9 @@ type Booking struct {
 	// Shared means that other booked attempts use the same slot, one after the other. The first Book
 	// and the last Release of such a series are not shared.
 	Shared bool
+
+	Loop Loop   // to which the task belongs
+	Line string // equal for the attempts of a loop that share a slot; can be empty
 }
 
 // Book counts an attempt for its worker and for the limits of its queue, key and job. Take or CanFollow
@@ -27,6 +30,7 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
+	p.tenancy.count(b, 1)
 	if !b.Shared {
 		b.Worker.count(b.Task, 1)
 	}
@@ -52,6 +56,7 @@ func (p *Placement) Release(b Booking, served uint64) {
 			}
 		})
 	}
+	p.tenancy.count(b, -1)
 	if !b.Shared {
 		b.Worker.count(b.Task, -1)
 	}

@@ -13,7 +13,7 @@
 // worker.go decides whether a task fits on a worker, and booking.go counts what attempts use. group.go
 // keeps the workers in groups by the needs that they satisfy, and seat.go finds the best one of a group. avoid.go keeps
 // tasks from the workers on which they fail, and spare.go finds capacity that no candidate wants. pool.go gives some tasks
-// slots of their own.
+// slots of their own, and keep.go keeps slots for the loops that have no task between two waves.
 //
 // # The tree of heaps
 //

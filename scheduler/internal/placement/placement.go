@@ -16,6 +16,7 @@ type Placement struct {
 	readyGroups heap.Heap[*workerGroup]
 	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
 	skipped     []*subqueue                     // see Skip
+	tenancy     tenancy                         // see keep.go
 
 	requirements      map[RequirementKey]*requirement
 	keyedRequirements int                  // see Requirements
@@ -61,6 +62,7 @@ func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
 		requirements: map[RequirementKey]*requirement{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
 	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil, Pool{})}, nil)
+	p.tenancy = tenancy{byWorker: map[string][]*tenant{}, used: map[Loop]int{}}
 	p.claimants, p.claims = &Queue{}, map[*Task]*bucket{}
 	p.claimants.limiter.queue = p.claimants
 	return p
@@ -145,16 +147,27 @@ type Preference struct {
 	// Unwanted has the IDs of workers that get the task only if no other one has capacity.
 	Unwanted []string
 	Until    int64 // log time before which a worker that ends is unwanted too
+
+	Loop  Loop // whose kept slots the task can use
+	Bound bool // the caller gives the task to its holder, even if another loop keeps its slots
 }
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
 // has capacity. Next then skips the tasks for these workers until one of them gains capacity. A task with a
 // requirement reserves a worker instead.
 func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
+	switch {
+	case p.tenancy.keeps == 0, !t.Pool().IsOrdinary():
+	case !prefer.Bound:
+		return p.takeBesideKeeps(t, prefer)
+	case prefer.Holder != nil && prefer.Holder.owesNextSlot(t, prefer.Loop):
+		p.Skip(t)
+		return nil
+	}
 	if sub := t.bucket.subqueue; sub.requirement != nil {
 		w = p.chooseFor(sub, prefer)
 		if w == nil {
-			p.reserve(t)
+			p.reserve(t, p.toReserve(sub))
 			return nil
 		}
 	} else {

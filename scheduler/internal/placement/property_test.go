@@ -252,7 +252,7 @@ func (d *driver) release(t *modelTask) {
 			d.keys[t.key()].Served = served
 		}
 	}
-	d.p.Release(Booking{&t.task, &w.Worker, d.load(w) == load}, served)
+	d.p.Release(Booking{Task: &t.task, Worker: &w.Worker, Shared: d.load(w) == load}, served)
 }
 
 // follow books a deferred task in the slot of another task, if that is allowed.
@@ -271,7 +271,7 @@ func (d *driver) follow() error {
 		d.setDeferred(t, false)
 		d.book(t, w, first.slot)
 		d.drawEnd(t)
-		d.p.Book(Booking{&t.task, &w.Worker, true})
+		d.p.Book(Booking{Task: &t.task, Worker: &w.Worker, Shared: true})
 	}
 	return nil
 }
@@ -387,7 +387,7 @@ func (d *driver) reload() {
 		d.join(t)
 		switch {
 		case t.booked():
-			d.p.LoadBooking(Booking{&t.task, &t.worker.Worker, slots[t.slot]})
+			d.p.LoadBooking(Booking{Task: &t.task, Worker: &t.worker.Worker, Shared: slots[t.slot]})
 			slots[t.slot] = true
 		case t.candidate:
 			d.enqueue(t)

@@ -44,6 +44,9 @@ type QueueState struct {
 // IsPaused reports whether the queue lets no task start.
 func (q *Queue) IsPaused() bool { return q.settings.Paused }
 
+// Settings returns the settings of the queue.
+func (q *Queue) Settings() Settings { return q.settings }
+
 // State describes the queue. Its time depends only on the keys of jobs that are at their limit, not on all keys.
 func (q *Queue) State() QueueState {
 	s := QueueState{QueueRecord: q.record(), Tasks: q.tasks, Running: q.limiter.running, Waiting: q.limiter.waiting, Deferred: q.deferred, Limited: q.keyHeld, Keys: len(q.keys)}

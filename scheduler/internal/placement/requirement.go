@@ -197,7 +197,12 @@ func (p *Placement) chooseFor(sub *subqueue, prefer Preference) *Worker {
 	if h := prefer.Holder; h != nil && g.has(h) && canStart(h) {
 		return h
 	}
-	best := p.firstWithCapacity(sub)
+	return g.emptiestFor(p.firstWithCapacity(sub), prefer, canStart)
+}
+
+// emptiestFor returns the best worker, which can be nil. For a task that must run alone, it returns
+// the worker with the lowest load on which that task can start.
+func (g *workerGroup) emptiestFor(best *Worker, prefer Preference, canStart func(*Worker) bool) *Worker {
 	if prefer.Alone && best != nil {
 		for _, w := range g.workers {
 			if w.load < best.load && canStart(w) {

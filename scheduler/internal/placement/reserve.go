@@ -90,11 +90,16 @@ func (p *Placement) canAct(sub *subqueue) bool {
 
 // toReserve returns the worker that a subqueue would reserve, or nil.
 func (p *Placement) toReserve(sub *subqueue) *Worker {
+	return p.toReserveAmong(sub, func(*Worker) bool { return true })
+}
+
+// toReserveAmong is toReserve for the workers that a function selects.
+func (p *Placement) toReserveAmong(sub *subqueue, selects func(*Worker) bool) *Worker {
 	g, r := sub.needs.group, sub.requirement
 	if p.reserved[r.class] == maxReservations || g.reserved[r.class] >= max(1, g.takers/2) {
 		return nil
 	}
-	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },
+	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) && selects(w) },
 		extent: func(n *node) *extent { return &n.unreserved }, cost: func(n *node) int64 { return n.busyUntil[r.class] }}
 	return g.openIndex().cheapest(&s)
 }
@@ -104,9 +109,8 @@ func (p *Placement) toReserve(sub *subqueue) *Worker {
 // The candidate also keeps a place within the limits of its queue, key and job, because a round in which a limit
 // holds it back would give its worker away. And its key takes the last turn, so that the turn is this
 // candidate's when the worker is empty.
-func (p *Placement) reserve(t *Task) {
+func (p *Placement) reserve(t *Task, w *Worker) {
 	sub, k := t.bucket.subqueue, t.bucket.key
-	w := p.toReserve(sub)
 	p.reservations = append(p.reservations, reservation{w, sub, k})
 	p.reserved[sub.requirement.class]++
 	sub.reserves, w.reserved = true, sub.requirement

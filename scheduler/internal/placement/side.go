@@ -145,7 +145,16 @@ func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
 	}
 	for _, m := range w.seats {
 		g := m.group
-		if g.pool == booked.Pool() && g.freest() == nil && slices.ContainsFunc(g.ready, hasTurn) {
+		if g.pool != booked.Pool() {
+			continue
+		}
+		isKeptOut := func(sub *subqueue) bool {
+			return hasTurn(sub) && g.freestBesideKeeps(sub.best().Task, Preference{}) == nil
+		}
+		if g.freest() == nil && slices.ContainsFunc(g.ready, hasTurn) {
+			return true
+		}
+		if w.in.tenancy.keeps > 0 && g.pool.IsOrdinary() && slices.ContainsFunc(g.ready, isKeptOut) {
 			return true
 		}
 	}

@@ -17,6 +17,7 @@ func (p *Placement) EndSkips() {
 		}
 	}
 	p.skipped = nil
+	p.tenancy.endAwaiting()
 }
 
 // isHeld reports whether the subqueue stays out of the heaps, whatever the limits of its queue allow.

@@ -13,9 +13,9 @@ func (t *Task) BelowLimits(now int64) bool {
 	return !slices.ContainsFunc(t.bucket.limiters(), func(l *limiter) bool { return l.blocksWithout(0, now) })
 }
 
-// CanSpare reports whether one more attempt of a task fits on the worker at once, and no candidate waits for that worker.
+// CanSpare reports whether one more attempt of a task fits on the worker at once, and neither a candidate nor a loop wants that slot.
 func (w *Worker) CanSpare(t *Task, now int64) bool {
-	return t.group().has(w) && w.canStart(t.requirement(), now) && !w.obstructs(nil, now)
+	return t.group().has(w) && w.canStart(t.requirement(), now) && w.unkept(t, 0) > 0 && !w.obstructs(nil, now)
 }
 
 // Obstructs reports whether the booking of a task on the worker keeps a candidate waiting, for the worker or for a limit.

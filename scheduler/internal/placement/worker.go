@@ -33,6 +33,8 @@ type Worker struct {
 	marks        []Mark        // see avoid.go
 	hasHandlers  bool          // offers handlers, so it runs no cells
 
+	isAwaitedByLarger bool // see Placement.await
+
 	pools map[string]poolUse // by name, see pool.go
 }
 

@@ -1,0 +1,148 @@
+package placement
+
+import "farm/scheduler/internal/heap"
+
+// This file chooses the worker of a candidate while loops keep slots, see keep.go.
+
+// takeBesideKeeps is Take for a candidate that wants an ordinary slot.
+func (p *Placement) takeBesideKeeps(t *Task, prefer Preference) *Worker {
+	var w *Worker
+	switch g := t.group(); {
+	case t.requirement() != nothing:
+		w = p.firstBesideKeeps(t, prefer)
+	case g.freest() == nil:
+		p.markFull(g)
+		return nil
+	default:
+		w = g.freestBesideKeeps(t, prefer)
+	}
+	if w == nil {
+		p.await(t, prefer.Loop)
+		return nil
+	}
+	w = p.insteadOf(w, t, prefer)
+	p.Dequeue(t)
+	return w
+}
+
+// isKeptFrom reports whether a candidate must leave the capacity of the worker to others.
+func (w *Worker) isKeptFrom(t *Task, loop Loop) bool {
+	if w.in.tenancy.keeps == 0 || !t.Pool().IsOrdinary() {
+		return false
+	}
+	if own := w.in.tenancy.find(w.ID, loop); own != nil && own.used < own.Share {
+		return false // even if loops outnumber the slots, so that their shares overlap
+	}
+	kept := keptFrom(t.priority, loop)
+	return w.isAwaitedByLarger || (w.hasKept(kept) && w.present().withIdle(w, kept).roomOn(w, t.requirement().Amounts) == 0)
+}
+
+// owesNextSlot reports whether the worker is busy, although another loop has not got all slots that it keeps
+// from a candidate. If the candidate waited on the worker, that loop would never find a free slot.
+func (w *Worker) owesNextSlot(t *Task, loop Loop) bool {
+	kept := keptFrom(t.priority, loop)
+	return w.freeSlots() <= 0 && w.hasKept(func(k *tenant) int { return kept(k) - k.used })
+}
+
+// LetsQueue reports whether the kept slots allow a task that Take has dequeued to wait on the worker.
+func (w *Worker) LetsQueue(t *Task, loop Loop) bool {
+	return !w.isKeptFrom(t, loop) || w.hasShareOf(loop)
+}
+
+// unkept returns the number of free slots that no other loop keeps, and in which a task would fit.
+func (w *Worker) unkept(t *Task, loop Loop) int {
+	kept := keptFrom(lowest, loop)
+	if !w.hasKept(kept) {
+		return w.freeSlots()
+	}
+	return w.present().withIdle(w, kept).roomOn(w, t.requirement().Amounts)
+}
+
+// appeal orders the workers for a task without a requirement. Free slots that no loop keeps are best.
+// A kept slot, which the task may borrow, is still better than a wait on the worker.
+func appeal(free, unkept int) int {
+	if free <= 0 {
+		return free - 1
+	}
+	return unkept
+}
+
+// freestBesideKeeps is like chooseWorker. It examines only the workers that have more free slots than the result.
+func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worker) {
+	takes := func(w *Worker) bool { return w.hasCapacity() && !w.isKeptFrom(t, prefer.Loop) }
+	appealOf := func(w *Worker) int { return appeal(w.freeSlots(), w.unkept(t, prefer.Loop)) }
+	var highest int
+	isBetter := func(w *Worker, value int) bool {
+		if best == nil || value > highest {
+			return true
+		}
+		return value == highest && w.ID < best.ID
+	}
+	heap.Walk(g.open, func(m *seat) bool {
+		w := m.Worker
+		value := -w.load
+		if !prefer.Alone {
+			if !isBetter(w, appeal(w.freeSlots(), w.freeSlots())) {
+				return false
+			}
+			value = appealOf(w)
+		}
+		if isBetter(w, value) && takes(w) {
+			best, highest = w, value
+		}
+		return true
+	})
+	h := prefer.Holder
+	canStay := h != nil && g.has(h) && takes(h)
+	if canStay && (appealOf(h) > 0 || appealOf(best) <= 0) {
+		return h
+	}
+	return best
+}
+
+// firstBesideKeeps is like chooseFor. It borrows a kept slot only if no other one is free.
+func (p *Placement) firstBesideKeeps(t *Task, prefer Preference) *Worker {
+	g, r := t.group(), t.requirement()
+	takes := func(w *Worker) bool { return w.canStart(r, p.now) && !w.isKeptFrom(t, prefer.Loop) }
+	takesUnkept := func(w *Worker) bool { return takes(w) && w.unkept(t, prefer.Loop) > 0 }
+	for _, accept := range []func(*Worker) bool{takesUnkept, takes} {
+		if h := prefer.Holder; h != nil && g.has(h) && accept(h) {
+			return h
+		}
+		s := search{needs: r.needs(p.now), accept: accept, extent: func(n *node) *extent { return &n.free }, cost: func(*node) int64 { return 0 }}
+		if w := g.openIndex().cheapest(&s); w != nil {
+			return g.emptiestFor(w, prefer, accept)
+		}
+	}
+	return nil
+}
+
+// await deals with a candidate for which no worker has room.
+//
+// A candidate with a requirement reserves a worker on which it will fit. But a reservation would also
+// hold back the loops that keep slots there. Such a worker only refuses all other candidates for the
+// rest of the round.
+func (p *Placement) await(t *Task, loop Loop) {
+	var w *Worker
+	if t.requirement() != nothing {
+		w = p.toReserveAmong(t.bucket.subqueue, func(w *Worker) bool { return w.couldTake(t, loop) })
+	}
+	switch {
+	case w == nil:
+		p.Skip(t)
+	case w.hasKept(keptFrom(t.priority, loop)):
+		w.isAwaitedByLarger = true
+		p.tenancy.awaited = append(p.tenancy.awaited, w)
+		p.Skip(t)
+	default:
+		p.reserve(t, w)
+	}
+}
+
+// endAwaiting undoes the marks of await.
+func (y *tenancy) endAwaiting() {
+	for _, w := range y.awaited {
+		w.isAwaitedByLarger = false
+	}
+	y.awaited = nil
+}

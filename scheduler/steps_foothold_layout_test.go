@@ -1,0 +1,235 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"farm/internal/resources"
+)
+
+// beginCrowded runs a loop of large members with a long interval into round 5, on a worker with one slot.
+func (s *stretchScene) beginCrowded(worker func(*WorkerUp), options *TaskOptions) {
+	s.t.Helper()
+	s.replaceWorker(func(c *WorkerUp) {
+		c.Slots = 1
+		worker(c)
+	})
+	loop := stretchedLoop(20, false)
+	loop.StoreEvery, loop.Task.Options = maxStoreEvery, options
+	s.do(loop)
+	for _, name := range trio {
+		c := s.reportIn(name)
+		c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Value: make([]byte, 900<<10)})
+		s.do(c)
+	}
+	s.runToRound(5)
+}
+
+// join starts a worker with one slot.
+func (s *stretchScene) join(id string, change func(*WorkerUp)) {
+	s.t.Helper()
+	c := s.worker(id)
+	c.Slots = 1
+	change(c)
+	s.do(c)
+}
+
+func TestJoiningWorkersGetMembers(t *testing.T) {
+	type row struct {
+		worker  func(*WorkerUp)
+		options *TaskOptions
+		want    []string
+	}
+	forEachCase(t, map[string]row{
+		"too few slots": {asANode, nil, []string{"w", "x", "y"}},
+		"too few CPUs": {
+			func(c *WorkerUp) { c.Slots = 8 }, &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 16}}},
+			[]string{"w", "x", "y"},
+		},
+	}, func(_ *testing.T, s *stretchScene, x row) {
+		s.beginCrowded(x.worker, x.options)
+		s.join("x", asANode)
+		s.join("y", asANode)
+		s.runRoundIn(spreadAfter - 1)
+		s.wantRounds(Running, 1)
+		s.wait(1)
+		s.runToRound(8)
+		if s.state.Level < keptSeats {
+			s.wantRounds(Running, 1)
+			return
+		}
+		s.wantRounds(Running, 6)
+		s.wantHolders(x.want...)
+		s.wantSuccess()
+		s.wantLosses(0, "")
+	})
+}
+
+func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
+	type row struct {
+		holder func(*WorkerUp)
+		event  func(*stretchScene)
+	}
+	joinAnd := func(c Command) func(*stretchScene) {
+		return func(s *stretchScene) {
+			s.join("x", asANode)
+			s.do(c)
+		}
+	}
+	forEachCase(t, map[string]row{
+		"each member has a slot": {func(c *WorkerUp) { c.Slots = 3 }, func(s *stretchScene) { s.join("x", asANode) }},
+		"it lacks a need":        {asANode, func(s *stretchScene) { s.join("x", func(c *WorkerUp) { c.Has = nil }) }},
+		"it ends soon":           {asANode, func(s *stretchScene) { s.join("x", func(c *WorkerUp) { c.Offer.Ends = s.now + spreadAfter }) }},
+		"it is drained":          {asANode, joinAnd(&DrainWorker{Worker: "x", Drain: true})},
+		"it is busy":             {asANode, joinAnd(&Submit{ID: "long", Kind: Run})},
+		"the queue has a limit":  {asANode, joinAnd(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(1))})},
+	}, func(_ *testing.T, s *stretchScene, x row) {
+		s.beginCrowded(x.holder, nil)
+		x.event(s)
+		s.wait(spreadAfter)
+		s.runToRound(8)
+		s.wantRounds(Running, 1)
+	})
+}
+
+func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+		s.beginCrowded(asANode, nil)
+		s.join("x", asANode)
+		for _, round := range []uint64{8, 12} {
+			s.wait(spreadAfter)
+			s.runToRound(round)
+			s.wantRounds(Running, 5)
+		}
+	})
+}
+
+// beginRing runs a ring with a long interval into its first stretch.
+func beginRing(t *testing.T, level uint64, x simulation, slots ...uint32) *sharedFarm {
+	f := newSharedFarm(t, level, slots...)
+	f.hasRing, x.every = true, hour
+	f.openLoop("l", x, 0)
+	f.takes["l"] = 2 * millisecond
+	f.run(second / 5)
+	return f
+}
+
+// store lets the loop "l" store its stretch, and begin the next one.
+func (f *sharedFarm) store() {
+	f.wait(hour)
+	clear(f.ends)
+	clear(f.arrived)
+	f.run(second / 5)
+}
+
+func TestNeighboursShareAWorker(t *testing.T) {
+	for _, x := range []struct {
+		level uint64
+		slots []uint32
+		want  string
+	}{
+		{keptSeats - 1, []uint32{1, 1, 1}, "012012012012"},
+		{keptSeats, []uint32{1, 1, 1}, "000011112222"},
+		{keptSeats, []uint32{8, 8, 8}, "000011112222"},
+		{keptSeats, []uint32{1, 3, 2}, "001111112222"},
+		{keptSeats, []uint32{1, 1, 1, 1, 1}, "000111223344"},
+	} {
+		t.Run(fmt.Sprint(x.slots, " at level ", x.level), func(t *testing.T) {
+			f := beginRing(t, x.level, simulation{members: 12}, x.slots...)
+			f.wantLayout(x.want)
+			epoch := f.state.Epoch
+			f.store()
+			if f.state.Epoch != epoch {
+				t.Errorf("the second stretch has moved %d members", f.state.Epoch-epoch)
+			}
+		})
+	}
+}
+
+func TestFewMembersMoveWhenAWorkerComesOrGoes(t *testing.T) {
+	blocks := func(runs ...any) string {
+		var b strings.Builder
+		for i := 0; i < len(runs); i += 2 {
+			b.WriteString(strings.Repeat(fmt.Sprint(runs[i]), runs[i+1].(int)))
+		}
+		return b.String()
+	}
+	f := beginRing(t, keptSeats, simulation{members: 48}, 1, 1, 1)
+	f.join("w3", 1)
+	f.store()
+	f.wantLayout(blocks(0, 12, 3, 4, 1, 12, 3, 4, 2, 12, 3, 4))
+
+	f = beginRing(t, keptSeats, simulation{members: 48}, 1, 1, 1, 1)
+	f.do(&DrainWorker{Worker: "w1", Drain: true})
+	f.run(second / 2)
+	f.wantLayout(blocks(0, 16, 2, 16, 3, 16))
+	f.wantNoLoss()
+}
+
+func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
+	for name, x := range map[string]struct {
+		hasRing bool
+		rounds  uint64
+		want    string
+	}{
+		"a long ring":  {true, maxRounds, "000111"},
+		"a short ring": {true, 4, "010101"},
+		"no messages":  {false, maxRounds, "010101"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSharedFarm(t, keptSeats, 3, 3)
+			f.hasRing = x.hasRing
+			f.openLoop("l", simulation{members: 6, every: hour, bytes: 900 << 10}, 0)
+			f.state.steps.open["l"].rounds = x.rounds
+			f.run(80 * millisecond)
+			f.wantLayout(x.want)
+		})
+	}
+}
+
+func TestLayoutLeavesUnsuitableWorkersOut(t *testing.T) {
+	for name, spoil := range map[string]func(*sharedFarm){
+		"it lacks a need": func(f *sharedFarm) { f.join("w1", 1) },
+		"it is drained": func(f *sharedFarm) {
+			f.join("w1", 1, "label:disk=ssd")
+			f.do(&DrainWorker{Worker: "w1", Drain: true})
+		},
+		"it runs a long task": func(f *sharedFarm) {
+			f.join("w1", 1, "label:disk=ssd", "label:other=yes")
+			f.submitTaking(hour, &Submit{ID: "long", Priority: -1, Options: &TaskOptions{Needs: []string{"label:other=yes"}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSharedFarm(t, keptSeats)
+			f.join("w0", 1, "label:disk=ssd")
+			f.join("w2", 1, "label:disk=ssd")
+			spoil(f)
+			f.openLoop("l", simulation{members: 6, every: hour, options: &TaskOptions{Needs: []string{"label:disk=ssd"}}}, 0)
+			f.takes["l"] = 20 * millisecond
+			f.run(second)
+			f.wantLayout("000222")
+		})
+	}
+}
+
+func TestMachineGetsOnlyGroupsThatItsTokenCovers(t *testing.T) {
+	for pattern, want := range map[string]string{"l-*": "001122", "l-5": "000111"} {
+		f := beginRing(t, keptSeats, simulation{members: 6}, 1, 1)
+		f.join("w2", 1)
+		token := &Token{ID: "lab", Grant: Grant{Role: RoleWorker, Queues: []string{"*"}, Namespaces: []string{pattern}}}
+		f.state.access.tokens.byID["lab"], f.state.Worker("w2").By = token, "lab"
+		f.store()
+		f.wantLayout(want)
+		f.state.Worker("w2").By = ""
+		delete(f.state.access.tokens.byID, "lab")
+	}
+}
+
+func TestMembersWithoutVariablesGetBlocksToo(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.takes["l"] = 20 * millisecond
+	f.do(&OpenStep{ID: "l", Group: []string{"a", "b", "c", "d"}, Rounds: 100, StoreEvery: hour, Task: &Submit{Kind: Run, Body: []byte("x")}})
+	f.run(second / 5)
+	f.wantLayout("0011")
+}

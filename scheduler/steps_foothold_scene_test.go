@@ -1,0 +1,265 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/resources"
+)
+
+// returnAfter is the time after which a worker returns a task that waits for a slot.
+const returnAfter = 100 * millisecond
+
+// sharedFarm is a scene with simulated time, whose workers behave like real ones. They start their
+// tasks in the order of assignment, and return those that wait for too long, unless these have a draft.
+type sharedFarm struct {
+	*scene
+	arrived, ends map[AttemptRef]int64
+	takes         map[string]int64 // the duration of the cells of a loop, or of the tasks of a job, by its ID
+	busy          map[string]int64 // the time for which these have had slots
+	hasRing       bool             // each cell sends a message to the next member
+	reloads       bool             // the state is loaded again after each entry
+}
+
+// newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
+func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
+	f := &sharedFarm{scene: &scene{state: mustLoad(plainRecords{}), t: t}, arrived: map[AttemptRef]int64{}, ends: map[AttemptRef]int64{},
+		takes: map[string]int64{}, busy: map[string]int64{}}
+	f.wait(1000 * second)
+	f.do(&RaiseLevel{level})
+	for i, n := range slots {
+		f.join(fmt.Sprint("w", i), n)
+	}
+	t.Cleanup(func() {
+		if err := CheckInvariants(f.state); err != nil {
+			t.Error(err)
+		}
+	})
+	return f
+}
+
+// join starts a worker with one GPU, and a CPU for each slot.
+func (f *sharedFarm) join(id string, slots uint32, labels ...string) {
+	c := &WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: slots, Has: append([]string{"level:10", "level:11", "level:9"}, labels...)}
+	c.Offer.Amounts = resources.Amounts{CPUs: slots, Counted: map[string]uint32{"gpu": 1}}
+	slices.Sort(c.Has)
+	f.do(c)
+}
+
+// simulation describes a loop.
+type simulation struct {
+	members int
+	every   int64 // OpenStep.StoreEvery
+	bytes   int   // of each member
+	options *TaskOptions
+}
+
+func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", position) }
+
+// openLoop begins a loop whose cells take 50 ms.
+func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
+	c := &OpenStep{ID: id, Rounds: maxRounds, StoreEvery: x.every, Task: &Submit{Kind: Run, Body: []byte("x"), Priority: priority, Options: x.options}}
+	state := Delta{Put: []Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
+	for i := range x.members {
+		c.Group = append(c.Group, memberOf(id, i))
+		f.do(&Submit{ID: fmt.Sprint("set-", id, i), Namespace: c.Group[i], Kind: Patch, Body: state.Encode()})
+		f.wait(0)
+	}
+	f.takes[id] = 50 * millisecond
+	f.do(c)
+}
+
+// openMap submits the job "map". options can be nil.
+func (f *sharedFarm) openMap(inputs int, each int64, priority int32, options *TaskOptions) {
+	f.takes["map"] = each
+	f.do(&OpenJob{ID: "map"})
+	for i := range inputs {
+		f.do(&Submit{ID: fmt.Sprint("input", i), Job: "map", Kind: Run, Priority: priority, Options: options})
+	}
+}
+
+// submitTaking submits a task outside jobs and loops.
+func (f *sharedFarm) submitTaking(takes int64, c *Submit) {
+	f.takes[c.ID], c.Kind = takes, Run
+	f.do(c)
+}
+
+// workOf returns the ID of the loop or job of a task, or else its own.
+func workOf(t *TaskRecord) string {
+	switch {
+	case t.link() != nil:
+		return t.link().id
+	case t.Job != "":
+		return t.Job
+	}
+	return t.ID
+}
+
+func (f *sharedFarm) durationOf(t *TaskRecord) int64 {
+	if t.link() != nil && (!t.isCell() || f.state.DraftOf(t).Stores) {
+		return millisecond
+	}
+	return f.takes[workOf(t)]
+}
+
+func refOf(t *TaskRecord) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
+
+// start lets a worker start what it can. It returns the attempts that run, and those that it could return.
+func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
+	var used resources.Sum
+	var queued []*TaskRecord
+	for _, t := range w.assigned() {
+		switch {
+		case f.ends[refOf(t)] != 0:
+			running = append(running, t)
+			used.Add(t.requirement().Amounts)
+		case t.Home() == "" || f.state.Head(t.Home()) == t:
+			queued = append(queued, t)
+		}
+	}
+	for _, t := range queued {
+		if f.arrived[refOf(t)] == 0 {
+			f.arrived[refOf(t)] = f.now
+		}
+		switch asked := t.requirement().Amounts; {
+		case len(running) < int(w.Slots) && used.Fits(w.Offer.Amounts, int(w.Slots), asked):
+			f.ends[refOf(t)] = f.now + f.durationOf(t)
+			running = append(running, t)
+			used.Add(asked)
+		case f.state.DraftOf(t).Count == 0:
+			waiting = append(waiting, t)
+		}
+	}
+	return running, waiting
+}
+
+// success returns the report of a running task.
+func (f *sharedFarm) success(t *TaskRecord) *Complete {
+	d := f.state.DraftOf(t)
+	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Duration: f.durationOf(t),
+		Stretch: d.Stretch, Draft: d.Count}
+	if n := f.state.namespaces.get(t.Home()); n != nil {
+		c.Epoch, c.BaseVersion = n.Epoch, n.Version
+	}
+	if x := f.state.steps.of(t); f.hasRing && t.isCell() && !d.Stores {
+		next := x.group[(x.positions[t.Namespace]+1)%len(x.group)]
+		c.Submits = []*Submit{{ID: t.ID + "/0", Namespace: next, Kind: Run, Body: []byte("halo")}}
+	}
+	return c
+}
+
+// run lets some time pass.
+func (f *sharedFarm) run(duration int64) {
+	f.t.Helper()
+	for end := f.now + duration; f.now < end; {
+		next := end
+		if at := f.state.NextDeadline(); at != 0 {
+			next = min(next, max(at, f.now))
+		}
+		var running, waiting []*TaskRecord
+		for _, w := range f.state.workers.list {
+			runs, waits := f.start(w)
+			running, waiting = append(running, runs...), append(waiting, waits...)
+		}
+		for _, t := range running {
+			next = min(next, f.ends[refOf(t)])
+		}
+		for _, t := range waiting {
+			next = min(next, f.arrived[refOf(t)]+returnAfter)
+		}
+		for _, t := range running {
+			f.busy[workOf(t)] += next - f.now
+		}
+		f.wait(next - f.now)
+		f.report(running, waiting)
+		f.state.Effects()
+		if f.reloads {
+			f.reload()
+		}
+	}
+}
+
+// report sends the reports and returns that are due.
+func (f *sharedFarm) report(running, waiting []*TaskRecord) {
+	f.t.Helper()
+	for _, t := range waiting {
+		if t.State == Running && f.arrived[refOf(t)] != 0 && f.arrived[refOf(t)]+returnAfter <= f.now {
+			f.do(&Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []AttemptRef{refOf(t)}})
+		}
+	}
+	for _, t := range running {
+		if t.State == Running && f.ends[refOf(t)] == f.now {
+			f.do(f.success(t))
+		}
+	}
+}
+
+// measure lets some time pass. It returns the rounds of each loop, and the mean number of slots in which each work has run.
+func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) {
+	f.t.Helper()
+	rounds, slots = map[string]float64{}, map[string]float64{}
+	for _, x := range f.state.steps.loops {
+		rounds[x.id] = -float64(x.round)
+	}
+	clear(f.busy)
+	f.run(duration)
+	for _, x := range f.state.steps.loops {
+		rounds[x.id] += float64(x.round)
+	}
+	for work, busy := range f.busy {
+		slots[work] = float64(busy) / float64(duration)
+	}
+	return rounds, slots
+}
+
+// layout returns the last character of the holder of each member of the loop "l".
+func (f *sharedFarm) layout() string {
+	var b strings.Builder
+	for _, name := range f.state.steps.open["l"].group {
+		holder := f.state.Namespace(name).Worker
+		b.WriteString(holder[len(holder)-1:])
+	}
+	return b.String()
+}
+
+func (f *sharedFarm) wantLayout(want string) {
+	f.t.Helper()
+	if got := f.layout(); got != want {
+		f.t.Errorf("the members are on the workers %s, want %s", got, want)
+	}
+}
+
+// wantKept checks the number of slots that the loop "l" keeps from lower priorities.
+func (f *sharedFarm) wantKept(want int) {
+	f.t.Helper()
+	kept := 0
+	for _, s := range SeatsOf(f.state, "l") {
+		kept += s.Slots
+	}
+	if kept != want {
+		f.t.Errorf("the loop keeps %d slots, want %d", kept, want)
+	}
+}
+
+// wantRunning checks the number of tasks of some work that are assigned to workers.
+func (f *sharedFarm) wantRunning(work string, want int) {
+	f.t.Helper()
+	if got := len(f.state.runningWhere(func(t *TaskRecord) bool { return workOf(t) == work })); got != want {
+		f.t.Errorf("%d tasks of %s run, want %d", got, work, want)
+	}
+}
+
+func (f *sharedFarm) wantNoLoss() {
+	f.t.Helper()
+	for _, x := range f.state.steps.loops {
+		if x.stretch.count > 0 {
+			f.t.Errorf("loop %s has lost a stretch: %s", x.id, x.stretch.lastLoss)
+		}
+	}
+}
+
+func optionsFor(a resources.Amounts) *TaskOptions {
+	return &TaskOptions{Requires: &Requirements{Amounts: a}}
+}

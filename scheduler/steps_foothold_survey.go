@@ -1,0 +1,128 @@
+package scheduler
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"farm/internal/resources"
+	"farm/internal/work/kinds"
+	"farm/scheduler/internal/placement"
+)
+
+// A review begins with a survey of the workers that suit a loop. It needs no live task of that loop.
+
+// site is a worker on which a loop can have a seat.
+type site struct {
+	seat
+	placement.Room
+	on        *Worker
+	before    seat
+	members   int  // that it holds
+	drafts    int  // members that cannot move
+	suitsAll  bool // each member can move there
+	ceiling   int  // the most slots that leave room for each waiting task
+	outranked bool // a task with a higher priority waits for it
+}
+
+// division is the state of one review.
+type division struct {
+	loop    *stepRecord
+	each    resources.Amounts
+	sites   []*site // by the ID of their worker
+	rivals  []placement.Rival
+	limit   int  // of the concurrency of the loop's cells, or 0
+	strayed bool // a member of the open stretch is on no site
+	runs    bool // a worker can be running a task of the loop
+}
+
+// probeOf returns a task that asks for the same workers as the first cell of a loop.
+func (f *footholds) probeOf(x *stepRecord) *TaskRecord {
+	cell := x.task.in(x.id, x.group[0])
+	o := cell.Options.clone()
+	o.Needs, o.deployment = x.withLevel(o.Needs), f.deployments.deploymentFor(cell)
+	if a := o.attached(); a != nil && len(a.Program) == 1 {
+		o.Needs = append(slices.Clip(o.Needs), kinds.ArchCapability(a.Program[0].Arch))
+		slices.Sort(o.Needs)
+		o.Needs = slices.Compact(o.Needs)
+	}
+	return &TaskRecord{Kind: Run, Namespace: cell.Namespace, By: x.by, Options: o}
+}
+
+// survey finds the sites of a loop.
+func (f *footholds) survey(x *stepRecord, at moment) *division {
+	probe, s := f.probeOf(x), f.settingsOf(x)
+	d := &division{loop: x, each: probe.requirement().Amounts}
+	inQueue, inKey := s.Limits.Concurrency, s.KeyLimits.Concurrency
+	d.limit = int(min(cmp.Or(inQueue, inKey), cmp.Or(inKey, inQueue)))
+	if !probe.deployedPool().IsOrdinary() && probe.Requirements() == nil { // its cells have slots of their own
+		return d
+	}
+	members, drafts := f.countMembers(x)
+	needs, avoided, admits := probe.Needs(), f.health.avoided(probe), f.admitsGroup(x, probe)
+	seated := 0
+	for _, w := range f.workers.list {
+		canRun := !w.Drain && !w.Silent() && w.place.Meets(needs) && w.Offer.Covers(d.each)
+		suitsAll := canRun && admits(w) && !w.place.IsExcludedBy(avoided) && !x.endsTooSoon(w, at)
+		if !canRun || (!suitsAll && members[w] == 0) {
+			d.runs = d.runs || f.startsTaskOf(x, w)
+			continue
+		}
+		site := &site{on: w, before: x.foothold.seatOn(w.ID), members: members[w], drafts: drafts[w], suitsAll: suitsAll, ceiling: math.MaxInt}
+		site.Room = w.place.RoomFor(x.asTenant(), x.task.Priority, d.each)
+		if !suitsAll {
+			site.Open = min(site.Open, site.members)
+		}
+		d.runs = d.runs || (site.Vacant > 0 && f.startsTaskOf(x, w))
+		d.sites = append(d.sites, site)
+		seated += site.members
+	}
+	d.strayed = x.stretch.isOpen() && seated < len(x.group)
+	return d
+}
+
+// startsTaskOf reports whether a worker has a task of a loop that follows no other task in its namespace.
+func (f *footholds) startsTaskOf(x *stepRecord, w *Worker) bool {
+	isFirst := func(t *TaskRecord) bool {
+		return t.tenant() == x.asTenant() && !t.InAdvance() && (t.Home() == "" || f.namespaces.head(t.Home()) == t)
+	}
+	return w.place.IsUsedBy(x.asTenant()) && slices.ContainsFunc(w.tasks, isFirst)
+}
+
+// countMembers returns the numbers of a loop's members by their holders, and of those among them that have begun a draft.
+func (f *footholds) countMembers(x *stepRecord) (members, drafts map[*Worker]int) {
+	members, drafts = map[*Worker]int{}, map[*Worker]int{}
+	for position, name := range x.group {
+		w := f.of(name)
+		members[w]++
+		if x.stretch.isOpen() && (x.stretch.drafts[position] > 0 || f.namespaces.getOrEmpty(name).running > 0) {
+			drafts[w]++
+		}
+	}
+	return members, drafts
+}
+
+// admitsGroup returns a function that reports whether the token of a worker applies to all cells of a loop.
+func (f *footholds) admitsGroup(x *stepRecord, probe *TaskRecord) func(*Worker) bool {
+	known := map[*Token]bool{}
+	return func(w *Worker) bool {
+		token := f.tokens.byID[w.By]
+		if token == nil || !token.limitsWorkers() {
+			return true
+		}
+		if _, isKnown := known[token]; !isKnown {
+			isForeign := func(name string) bool { return !matchesAny(token.Namespaces, name) }
+			known[token] = token.admits(probe) && !slices.ContainsFunc(x.group, isForeign)
+		}
+		return known[token]
+	}
+}
+
+// isWorking reports whether a worker can be running the loop. A task that waits on its worker behind
+// other work does not count.
+func (d *division) isWorking() bool {
+	if d.loop.runsWithoutTasks() {
+		return !slices.ContainsFunc(d.sites, func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 })
+	}
+	return d.runs
+}

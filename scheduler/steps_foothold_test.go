@@ -1,0 +1,552 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/resources"
+	"farm/scheduler/internal/placement"
+)
+
+var oneGPU = resources.Amounts{Counted: map[string]uint32{"gpu": 1}}
+
+// kindsOfLoop has loops of four members that are bound to their workers in different ways.
+var kindsOfLoop = map[string]simulation{
+	"small":  {members: 4},
+	"large":  {members: 4, bytes: 300 << 10},
+	"drafts": {members: 4, every: hour},
+}
+
+func forEachLoop(t *testing.T, test func(*testing.T, simulation)) {
+	for name, x := range kindsOfLoop {
+		t.Run(name, func(t *testing.T) { test(t, x) })
+	}
+}
+
+// besideMap lets a map arrive beside a ring on four workers. It returns the part of its rate alone that
+// the loop keeps, and the mean number of slots in which the map runs.
+func besideMap(t *testing.T, level uint64, slots uint32, x simulation, input int64, priority int32) (rate, mapSlots float64) {
+	f := newSharedFarm(t, level, slots, slots, slots, slots)
+	f.hasRing = true
+	f.openLoop("l", x, 0)
+	f.takes["l"] = 90 * millisecond
+	f.run(second / 2)
+	alone, _ := f.measure(second)
+	f.openMap(12*int(slots), input, priority, nil)
+	f.run(second)
+	rounds, used := f.measure(2 * second)
+	f.wantNoLoss()
+	return rounds["l"] / 2 / alone["l"], used["map"]
+}
+
+func TestLoopAndMapShareAFarm(t *testing.T) {
+	shapes := []struct {
+		slots   uint32
+		members int
+	}{{1, 3}, {1, 4}, {1, 8}, {2, 7}}
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		for _, shape := range shapes {
+			for _, input := range []int64{second, hour} {
+				x.members = shape.members
+				all, name := 4*int(shape.slots), fmt.Sprintf("%d members, %d slots a worker, inputs of %d s", x.members, shape.slots, input/second)
+				if rate, slots := besideMap(t, keptSeats, shape.slots, x, input, 0); rate < 1.0/3 || slots < float64(all)/3 {
+					t.Errorf("%s, equal priority: the loop has %.2f of its rate, and the map %.2f of %d slots", name, rate, slots, all)
+				}
+				if rate, slots := besideMap(t, keptSeats, shape.slots, x, input, -1); rate < 0.8 || slots != float64(max(all-x.members, 0)) {
+					t.Errorf("%s, lower priority: the loop has %.2f of its rate, and the map %.2f of %d slots", name, rate, slots, all)
+				}
+			}
+		}
+	})
+}
+
+func TestMapStopsALoopAtLevel10(t *testing.T) {
+	if rate, slots := besideMap(t, keptSeats-1, 1, kindsOfLoop["drafts"], hour, -1); rate != 0 || slots == 0 {
+		t.Errorf("the loop has %.2f of its rate, and the map %.2f slots", rate, slots)
+	}
+}
+
+// beginLoop returns four workers with one slot each, on which the loop "l" has run for a second.
+func beginLoop(t *testing.T, x simulation) *sharedFarm {
+	f := newSharedFarm(t, keptSeats, 1, 1, 1, 1)
+	f.openLoop("l", x, 0)
+	f.run(second)
+	return f
+}
+
+// wantRounds lets a second pass, and checks the rounds of the loop "l". Its cells take a twentieth of that.
+func (f *sharedFarm) wantRounds(want float64) {
+	f.t.Helper()
+	if rounds, _ := f.measure(second); rounds["l"] < want-1 || rounds["l"] > want+1 {
+		f.t.Errorf("the loop has run %v rounds in a second, want %v", rounds["l"], want)
+	}
+}
+
+func TestLoopAloneIsAsFastAsAtLevel10(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		x.members = 11
+		var made []float64
+		for _, level := range []uint64{keptSeats - 1, keptSeats} {
+			f := newSharedFarm(t, level, 2, 2, 2)
+			f.openLoop("l", x, 0)
+			rounds, _ := f.measure(5 * second)
+			made = append(made, rounds["l"])
+			if at := f.state.NextDeadline(); at != 0 && at < f.now+second {
+				t.Errorf("level %d: the farm asks for an entry in %d ns", level, at-f.now)
+			}
+		}
+		if made[1] < made[0] {
+			t.Errorf("the loop has made %v rounds, and %v at level 10", made[1], made[0])
+		}
+	})
+}
+
+func TestFootholdIsTheSameAfterARestart(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		var records []plainRecords
+		for _, reloads := range []bool{false, true} {
+			f := beginLoop(t, x)
+			f.reloads = reloads
+			f.openMap(4, second/2, 0, nil)
+			f.run(second)
+			f.openLoop("other", simulation{members: 2, every: hour, options: optionsFor(oneGPU)}, 0)
+			f.run(second)
+			records = append(records, f.state.settled())
+		}
+		if !maps.EqualFunc(records[0], records[1], slices.Equal) {
+			t.Error("the records differ")
+		}
+	})
+}
+
+func TestLoopSpreadsAgainAfterAMap(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		f := beginLoop(t, x)
+		f.openMap(6, second, 0, nil)
+		f.run(second)
+		f.wantRounds(10)
+		f.run(spreadAfter)
+		f.wantRounds(20)
+		f.wantNoLoss()
+	})
+}
+
+func TestSingleTaskTakesOneSlotOfALoop(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		f := beginLoop(t, x)
+		f.openMap(8, hour, -1, nil)
+		f.submitTaking(second, &Submit{ID: "cell"})
+		f.run(second / 2)
+		f.wantState("cell", Running)
+		f.wantRunning("map", 0)
+		f.run(spreadAfter + second)
+		f.wantRounds(20) // the slot was only lent, so the map has not got it
+	})
+}
+
+func TestSingleTaskCausesNoStoreIfAWorkerHasASlotToSpare(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 4, 4)
+	f.openLoop("l", simulation{members: 8, every: hour}, 0)
+	f.run(second)
+	f.submitTaking(second, &Submit{ID: "cell"})
+	f.run(second + 60*millisecond)
+	f.wantState("cell", Succeeded)
+	if done := f.state.StepInfo("l", nil).Done; done != 1 {
+		t.Errorf("the loop has stored round %d", done)
+	}
+}
+
+func TestHigherPriorityComesBeforeALoop(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		f := beginLoop(t, x)
+		f.openMap(20, second, 1, nil)
+		f.run(second / 2)
+		if _, slots := f.measure(4 * second); slots["map"] < 3.8 {
+			t.Errorf("the map has %.2f of 4 slots", slots["map"])
+		}
+		f.run(spreadAfter + 2*second)
+		f.wantRounds(20)
+		f.wantNoLoss()
+	})
+}
+
+func TestHigherPriorityPrefersASlotThatNoLoopKeeps(t *testing.T) {
+	for _, options := range []*TaskOptions{nil, optionsFor(oneGPU)} {
+		f := newSharedFarm(t, keptSeats, 1, 1, 1)
+		f.openLoop("l", simulation{members: 2, every: hour}, 0)
+		f.run(second)
+		f.do(f.success(f.state.Head("l-0")))
+		f.submitTaking(hour, &Submit{ID: "urgent", Priority: 1, Options: options})
+		if w := f.wantState("urgent", Running).Worker; w != "w2" {
+			t.Errorf("the task runs on %s", w)
+		}
+	}
+}
+
+// The workers have run short tasks, so they would get many inputs in advance.
+func TestNoTaskWaitsOnAWorkerForAKeptSlot(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 3)
+	f.openLoop("l", simulation{members: 2, every: hour}, 0)
+	f.takes["l"] = millisecond
+	f.run(second / 2)
+	f.openMap(20, hour, -1, nil)
+	f.wantRunning("map", 1)
+}
+
+// keepForOtherLoop lets a loop without tasks keep one slot of w0.
+func (f *sharedFarm) keepForOtherLoop() {
+	f.state.placement.SetKeep("w0", math.MaxUint64, placement.Keep{Slots: 1, Share: 1})
+}
+
+func TestSeriesLeavesAKeptSlot(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1)
+	for i := range 100 {
+		f.submitTaking(10*millisecond, &Submit{ID: fmt.Sprint("call", i), Namespace: "object"})
+	}
+	f.run(second / 4)
+	f.keepForOtherLoop()
+	f.run(second / 4)
+	if left := f.state.Assigned("w0"); len(left) > 0 {
+		t.Errorf("the worker still has %s", left[0].ID)
+	}
+}
+
+// Tasks that wait on w0 would take each slot before the other loop could.
+func TestDraftsDoNotQueueOnTheSeatOfAnotherLoop(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.openLoop("l", simulation{members: 4, every: hour}, 0)
+	f.run(second)
+	f.keepForOtherLoop()
+	for x, round := f.state.steps.open["l"], f.state.steps.open["l"].round; x.round == round; {
+		f.do(f.success(f.heads()[0]))
+	}
+	if got := len(f.state.Assigned("w0")); got != 1 {
+		t.Errorf("w0 has %d tasks", got)
+	}
+}
+
+func TestLoopKeepsItsResources(t *testing.T) {
+	for name, x := range map[string]struct {
+		asked, other resources.Amounts
+		priority     int32
+		rounds       float64
+		inputs       int
+	}{
+		"GPUs from a lower priority":    {oneGPU, oneGPU, -1, 20, 0},
+		"CPUs from a lower priority":    {resources.Amounts{CPUs: 3}, resources.Amounts{}, -1, 20, 4},
+		"half of the GPUs":              {oneGPU, oneGPU, 0, 10, 2},
+		"all GPUs if nobody wants them": {oneGPU, resources.Amounts{}, 0, 20, 12},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSharedFarm(t, keptSeats, 4, 4, 4, 4)
+			f.openLoop("l", simulation{members: 4, every: hour, options: optionsFor(x.asked)}, 0)
+			f.run(second)
+			var options *TaskOptions
+			if !x.other.None() {
+				options = optionsFor(x.other)
+			}
+			f.openMap(20, hour, x.priority, options)
+			f.run(second)
+			f.wantRounds(x.rounds)
+			f.wantRunning("map", x.inputs)
+		})
+	}
+}
+
+func TestLoopShutsNoTaskOut(t *testing.T) {
+	for name, x := range map[string]struct {
+		slots   []uint32
+		options *TaskOptions
+	}{
+		"the only slot":                 {[]uint32{1}, nil},
+		"a whole worker":                {[]uint32{4}, optionsFor(resources.Amounts{CPUs: 4})},
+		"the only worker with its need": {[]uint32{1, 1, 1}, &TaskOptions{Needs: []string{"label:disk=ssd"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachLoop(t, func(t *testing.T, loop simulation) {
+				f := newSharedFarm(t, keptSeats, x.slots[1:]...)
+				f.join("first", x.slots[0], "label:disk=ssd")
+				f.openLoop("l", loop, 0)
+				f.run(second)
+				f.submitTaking(millisecond, &Submit{ID: "other", Options: x.options})
+				f.run(second)
+				f.wantState("other", Succeeded)
+				f.wantNoLoss()
+			})
+		})
+	}
+}
+
+// Small inputs must not take each slot that is freed for the large task, and the loop must not wait for it.
+func TestLargeTaskGetsRoomBesideALoop(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 4)
+	f.openLoop("l", simulation{members: 2}, 0)
+	f.run(second)
+	f.submitTaking(2*second, &Submit{ID: "long"})
+	f.submitTaking(millisecond, &Submit{ID: "large", Options: optionsFor(resources.Amounts{CPUs: 2})})
+	f.openMap(100, 700*millisecond, 0, nil)
+	f.wantRounds(20)
+	f.run(second + 10*millisecond)
+	f.wantState("large", Succeeded)
+}
+
+func TestLoopsShareAFarm(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		for _, loops := range []int{2, 5} {
+			f := beginLoop(t, x)
+			for i := 1; i < loops; i++ {
+				f.openLoop(fmt.Sprint("l", i), x, 0)
+			}
+			f.run(3 * second)
+			if loops == 5 {
+				f.openMap(20, hour, 0, nil)
+				f.run(2 * second)
+			}
+			rounds, slots := f.measure(2 * second)
+			for id, made := range rounds {
+				if want := map[int]float64{2: 19, 5: 3}[loops]; made < want {
+					t.Errorf("loop %s of %d has made %v rounds, want %v", id, loops, made, want)
+				}
+			}
+			if loops == 5 && slots["map"] < 1 {
+				t.Errorf("the map has %.2f slots", slots["map"])
+			}
+			f.wantNoLoss()
+		}
+	})
+}
+
+func TestLoopLeavesForALoopOfAHigherPriority(t *testing.T) {
+	f := beginLoop(t, kindsOfLoop["drafts"])
+	f.openLoop("urgent", simulation{members: 2, every: hour}, 1)
+	f.run(2 * second)
+	if rounds, _ := f.measure(second); rounds["urgent"] != 20 || rounds["l"] != 10 {
+		t.Errorf("the loops have made %v rounds", rounds)
+	}
+	f.wantNoLoss()
+}
+
+func TestHaltedLoopKeepsNothing(t *testing.T) {
+	for name, halt := range map[string]func(*sharedFarm){
+		"stopped": func(f *sharedFarm) { f.do(&ChangeStep{ID: "l", Change: StopStep}) },
+		"succeeded": func(f *sharedFarm) {
+			x := f.state.steps.open["l"]
+			x.rounds = x.round
+		},
+		"failed": func(f *sharedFarm) { f.do(asFailure(f.success(f.state.Head("l-0")))) },
+		"paused": func(f *sharedFarm) { f.do(&SetQueue{Name: "sim", Paused: new(true)}) },
+		"at a rate": func(f *sharedFarm) {
+			f.do(&SetQueue{Name: "sim", Rate: &Rate{Count: 1, Period: 60 * second}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachLoop(t, func(t *testing.T, x simulation) {
+				x.options = &TaskOptions{Queue: "sim"}
+				f := beginLoop(t, x)
+				f.openMap(8, hour, -1, nil)
+				f.wantKept(4)
+				halt(f)
+				f.run(150 * millisecond)
+				f.wantKept(0)
+				f.wantRunning("map", 4)
+			})
+		})
+	}
+}
+
+func TestWaitingLoopGivesItsSlotsAway(t *testing.T) {
+	for name, other := range map[string]*Submit{
+		"for a task in a member": {ID: "other", Namespace: "l-0", Priority: -1},
+		"for a slot":             {ID: "other", Priority: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := beginLoop(t, kindsOfLoop["drafts"])
+			f.openMap(8, hour, -2, nil)
+			f.submitTaking(hour, other)
+			f.run(second / 2)
+			f.wantState("other", Running)
+			f.wantRunning("map", 0)
+			f.run(footholdPatience + second/2)
+			f.wantKept(0)
+			f.wantRunning("map", 3)
+		})
+	}
+}
+
+func TestFootholdOutlastsALookAtAMember(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		f := beginLoop(t, x)
+		f.openMap(8, hour, -2, nil)
+		f.submitTaking(second, &Submit{ID: "look", Namespace: "l-0", Priority: -1})
+		f.run(second + second/2)
+		f.wantState("look", Succeeded)
+		f.wantRounds(20)
+	})
+}
+
+func TestLoopKeepsNoMoreThanItsQueueAllows(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 4)
+	f.do(&SetQueue{Name: "sim", Concurrency: new(uint32(2))})
+	f.openLoop("l", simulation{members: 4, every: hour, options: &TaskOptions{Queue: "sim"}}, 0)
+	f.run(second)
+	f.openMap(8, hour, -1, nil)
+	f.wantRounds(10)
+	f.wantRunning("map", 2)
+}
+
+// withoutTasks leaves the open stretch of the loop "l" without a task, as if its workers ran the rounds.
+func (f *sharedFarm) withoutTasks() *stepRecord {
+	x := f.state.steps.open["l"]
+	x.pending = true // so advanceStep sees none of these events
+	for _, name := range x.group {
+		f.do(f.success(f.state.Head(name)))
+	}
+	f.t.Cleanup(func() {
+		x.pending = false
+		f.state.steps.changed(x, f.now)
+		f.wait(0)
+	})
+	return x
+}
+
+func TestFootholdNeedsNoTask(t *testing.T) {
+	for priority, want := range map[int32]struct {
+		inputs int
+		wish   storeCause
+	}{-1: {0, noCause}, 0: {0, byTurn}, 1: {4, byTurn}} {
+		t.Run(fmt.Sprint("priority ", priority), func(t *testing.T) {
+			f := beginLoop(t, kindsOfLoop["drafts"])
+			x := f.withoutTasks()
+			f.run(60 * second)
+			f.openMap(8, hour, priority, nil)
+			f.run(60 * second)
+			f.wantRunning("map", want.inputs)
+			if got := f.state.obstacleToStretch(x); got != want.wish {
+				t.Errorf("the obstacle is %d, want %d", got, want.wish)
+			}
+		})
+	}
+}
+
+// The cells are so short that the next one waits on the worker, behind the long task.
+func TestTaskInAdvanceDoesNotCountAsRunning(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 2)
+	f.openLoop("l", simulation{members: 2}, 0)
+	f.takes["l"] = millisecond
+	f.run(second / 2)
+	f.openMap(8, hour, -1, nil)
+	f.submitTaking(hour, &Submit{ID: "long", Namespace: "l-0"})
+	f.run(footholdPatience + second)
+	f.wantRunning("l", 1)
+	f.wantKept(0)
+}
+
+func TestWaitForAKeptSlotNamesTheLoop(t *testing.T) {
+	for priority, want := range map[int32]string{
+		-1: "; loop l has a higher priority, and keeps its slots between rounds",
+		0:  "; loop l keeps the free slots for its next round",
+	} {
+		f := beginLoop(t, kindsOfLoop["drafts"])
+		f.do(f.success(f.state.Head("l-0")))
+		f.submitTaking(second, &Submit{ID: "other", Priority: priority})
+		if got := f.state.WaitReasons().OfTask(f.wantState("other", Queued), nil, 0); !strings.HasSuffix(got, want) {
+			t.Errorf("the task waits for %q, want the end %q", got, want)
+		}
+	}
+}
+
+// withIdleSeat returns a farm in which the loop "l" has just ended its task on w0, and runs another on w1.
+func withIdleSeat(t *testing.T, before func(*sharedFarm)) *sharedFarm {
+	f := newSharedFarm(t, keptSeats, 1, 1, 1)
+	before(f)
+	f.openLoop("l", simulation{members: 2, every: hour}, 0)
+	f.run(second)
+	f.wantLayout("01")
+	f.do(f.success(f.state.Head("l-0")))
+	return f
+}
+
+func TestNoDetourLeadsToAKeptSlot(t *testing.T) {
+	nothing := func(*sharedFarm) {}
+	t.Run("a large namespace whose holder it is", func(t *testing.T) {
+		f := withIdleSeat(t, func(f *sharedFarm) {
+			large := Delta{Put: []Item{{Key: "v/state", Value: make([]byte, 300<<10)}}}
+			f.do(&Submit{ID: "set", Namespace: "large", Kind: Patch, Body: large.Encode()})
+			f.submitTaking(millisecond, &Submit{ID: "first", Namespace: "large"})
+			f.run(second)
+		})
+		f.submitTaking(hour, &Submit{ID: "second", Namespace: "large", Priority: -1})
+		if w := f.wantState("second", Running).Worker; w != "w2" {
+			t.Errorf("the task runs on %s", w)
+		}
+	})
+	t.Run("a task that avoids the free worker", func(t *testing.T) {
+		f := withIdleSeat(t, nothing)
+		f.do(&Submit{ID: "again", Kind: Run, Priority: -1, Retries: 1})
+		f.end("again", Failure)
+		f.wait(second / 10)
+		if x := f.state.Task("again"); x.State == Running && x.Worker != "w2" {
+			t.Errorf("the task runs on %s", x.Worker)
+		}
+	})
+	t.Run("a second attempt", func(t *testing.T) {
+		f := withIdleSeat(t, nothing)
+		f.submitTaking(hour, &Submit{ID: "slow", Priority: 1})
+		if f.state.Worker("w0").place.CanSpare(&f.wantState("slow", Running).placing, f.now) {
+			t.Error("w0 can spare its slot")
+		}
+	})
+}
+
+func TestLongTasksNeedNoEventForAReview(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.openLoop("l", simulation{members: 2}, 0)
+	f.run(second)
+	f.submitTaking(hour, &Submit{ID: "long", Namespace: "l-0"})
+	f.openMap(2, hour, -1, nil)
+	f.run(footholdPatience + second)
+	f.wantRunning("map", 1)
+}
+
+func TestFirstRoundWaitsForTheEarlierWorkOfItsToken(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.openLoop("l", simulation{members: 200}, 0)
+	f.run(second / 2)
+	f.wantKept(0)
+}
+
+// Five members take two turns on three slots, and also on four.
+func TestStretchKeepsNoSlotThatWouldNotHelp(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1, 1)
+	f.openLoop("l", simulation{members: 5, every: hour}, 0)
+	f.run(second)
+	f.join("w3", 1)
+	f.run(second)
+	f.wantKept(3)
+}
+
+func TestMemberLeavesAHolderThatKeepsReturningIt(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.openLoop("l", simulation{members: 3, every: hour}, 0)
+	f.run(110 * millisecond) // the stretch has just begun
+	f.do(f.success(f.state.Head("l-2")))
+	for range maxStays {
+		f.wantLayout("001")
+		f.do(&Return{Worker: "w0", Incarnation: 1, Attempts: []AttemptRef{refOf(f.state.Head("l-1"))}})
+	}
+	f.wantLayout("011")
+}
+
+func TestLoopLeavesEvenItsShareToAHigherPriority(t *testing.T) {
+	f := beginLoop(t, simulation{members: 2, every: hour})
+	x := f.withoutTasks()
+	f.openMap(8, hour, 1, nil)
+	f.run(second)
+	if got := f.state.obstacleToStretch(x); got != byTurn {
+		t.Errorf("the obstacle is %d", got)
+	}
+}
