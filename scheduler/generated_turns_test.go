@@ -192,7 +192,7 @@ func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*Task
 // order. A loop that is alone has no rival, so it must run as at the older level.
 func TestGeneratedLoopAloneKeepsItsOrder(t *testing.T) {
 	alone := &subject{name: "a loop alone", isPure: true, frequent: []string{"loop", "scarce workers", "resources", "message",
-		"message with options", "resumption", "prepared namespaces", "failure", "stop a loop", "lose a worker", "secured farm"}}
+		"message with options", "resumption", "prepared namespaces", "failure", "stop a loop", "lose a worker", "secured farm", keptSlots}}
 	for seed := range seeds.Range(20, 200) {
 		if c := level11.check(t, newPlanAbout(alone, seed)); !c.isComplete {
 			t.Errorf("seed %d has the differences %v", seed, c.differences)
