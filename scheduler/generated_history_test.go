@@ -57,6 +57,7 @@ type history struct {
 	trace          []string
 
 	hasStretches, hasChangingWorkers bool // see changingWorkers
+	hasKeepingLoops, hasOtherWorkers bool // see keptSlots
 }
 
 type replica struct {
@@ -77,7 +78,7 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), &commonTurns{}, bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}, exactModel{}}
+	return []promise{newMail(), newInputOrder(), newTurns(), &commonTurns{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}, exactModel{}}
 }
 
 type faultKind string
@@ -315,6 +316,9 @@ func (h *history) send(token string, c Command) bool {
 // avoids reports whether a command would lead to a situation that the plan does not allow.
 func (h *history) avoids(c Command) bool {
 	if !h.plan.allows(changingWorkers) && h.mixesStretchesAndWorkers(c) {
+		return true
+	}
+	if !h.plan.allows(keptSlots) && h.mixesLoopsAndWorkers(c) {
 		return true
 	}
 	if !h.plan.allows("ID of a removed task") && slices.ContainsFunc(claimedIDs(c), h.isDismissed) {

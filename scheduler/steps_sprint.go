@@ -46,7 +46,6 @@ type sprint struct {
 	phase  sprintPhase
 	number uint64 // no other sprint of the farm has it
 	first  uint64 // round
-	began  int64  // log time
 	told   uint64 // accepted commands of the leader
 
 	// These fields are as in SprintEnd.
@@ -56,12 +55,12 @@ type sprint struct {
 
 func (p *sprint) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.phase)), p.number), p.first)
-	b = wire.AppendUint(wire.AppendUint(wire.AppendInt(b, p.began), p.told), p.wave)
+	b = wire.AppendUint(wire.AppendUint(b, p.told), p.wave)
 	return appendStrings(b, p.unheard)
 }
 
 func readSprint(r *wire.Reader) sprint {
-	return sprint{phase: sprintPhase(r.Uint()), number: r.Uint(), first: r.Uint(), began: r.Int(), told: r.Uint(),
+	return sprint{phase: sprintPhase(r.Uint()), number: r.Uint(), first: r.Uint(), told: r.Uint(),
 		wave: r.Uint(), unheard: readStrings(r)}
 }
 

@@ -75,7 +75,7 @@ func (s *State) considerSprint(x *stepRecord) {
 		return
 	}
 	s.Order++
-	h.sprint = sprint{phase: openingSprint, number: s.Order, first: x.round, began: s.Clock}
+	h.sprint = sprint{phase: openingSprint, number: s.Order, first: x.round}
 }
 
 // callOptions returns the options of a loop's cells, or of their messages without options.

@@ -53,6 +53,9 @@ func (q *Queue) Restricts(key string) bool {
 	return q.settings.Paused || !q.settings.Limits.none() || limitsKey
 }
 
+// Settings returns the settings of the queue.
+func (q *Queue) Settings() Settings { return q.settings }
+
 // State describes the queue. Its time depends only on the keys of jobs that are at their limit, not on all keys.
 func (q *Queue) State() QueueState {
 	s := QueueState{QueueRecord: q.record(), Tasks: q.tasks, Running: q.limiter.running, Waiting: q.limiter.waiting, Deferred: q.deferred, Limited: q.keyHeld, Keys: len(q.keys)}
