@@ -54,9 +54,4 @@ func (d *draftHolders) judgeSprint(x *stepRecord, v *SprintInfo, at moment) {
 	if slices.ContainsFunc(holders, func(w *Worker) bool { return x.endsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
-	// seekSpareWorker needs a task, so the cells of a round must come now and then.
-	isSpare := func(w *Worker) bool { return x.couldUse(w) && !slices.Contains(holders, w) }
-	if len(holders) < len(x.group) && at.now >= x.stretch.sprint.began+spreadAfter && slices.ContainsFunc(d.workers.list, isSpare) {
-		v.EndsWithRound = true
-	}
 }

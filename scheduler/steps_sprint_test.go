@@ -319,13 +319,8 @@ func TestReasonsToEndASprint(t *testing.T) {
 		"full disk":            {func(s *stretchScene) { s.do(&SetFull{Reason: "n1"}) }, withWave},
 		"revoked token":        {func(s *stretchScene) { s.state.steps.open["l"].by = "revoked" }, withWave},
 		"new worker":           {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
-		"time and nobody":      {func(s *stretchScene) { s.now += spreadAfter }, goesOn},
 		"token for all queues": {func(s *stretchScene) { s.giveLoopAToken("*") }, goesOn},
 		"token for its cells":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withWave},
-		"spare worker": {func(s *stretchScene) {
-			s.do(s.worker("spare"))
-			s.now += spreadAfter
-		}, withRound},
 		"near end, and no entry": {func(s *stretchScene) {
 			s.endIn("w", 20*second)
 			s.now += 18 * second

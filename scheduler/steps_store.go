@@ -137,6 +137,11 @@ func (l *stepStore) changed(x *stepRecord, now int64) {
 		x.pending = true
 		l.pending = append(l.pending, x)
 	}
+	l.touch(x)
+}
+
+// touch marks an open step for Settle.
+func (l *stepStore) touch(x *stepRecord) {
 	if !x.dirty {
 		x.dirty = true
 		l.dirty = append(l.dirty, x)
@@ -370,6 +375,7 @@ const (
 	tagHadInterval = 25
 	tagSprint      = 30
 	tagSprintRest  = 31
+	tagFoothold    = 35
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -396,6 +402,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if r := &x.stretch.rest; *r != (sprintRest{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagSprintRest), r.append(nil))
 	}
+	if x.foothold.exists() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagFoothold), x.foothold.append(nil))
+	}
 	return b
 }
 
@@ -416,6 +425,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.stretch.sprint = readSprint(value)
 	case tagSprintRest:
 		x.stretch.rest = readSprintRest(value)
+	case tagFoothold:
+		x.foothold.read(value)
 	default:
 		return wire.ErrCorrupt
 	}
