@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"testing"
 
+	"farm/localfarm"
 	"farm/tasks"
 )
 
@@ -55,7 +57,7 @@ func (s tillShop) reads() {
 	s.equal("tasks", len(left), 1)
 	_, err = s.client.Namespace("till-read0").Show(ctx)
 	s.is("the missing object", err, tasks.ErrNotFound)
-	metrics := s.metricsOfAllNodes()
+	metrics := metricsOfAllNodes(s.T, s.nodes)
 	for _, result := range []string{"succeeded", "failed", "error", "not-found"} {
 		if series := `farm_reads_total{deployment="till-*",method="Till.Add",result="` + result; !strings.Contains(metrics, series) {
 			s.Errorf("the metrics lack %s", series)
@@ -70,18 +72,24 @@ func (s tillShop) reads() {
 	s.farm("task", "wait", "reads").has(s.T, 0, "has ended")
 }
 
-func (s tillShop) metricsOfAllNodes() string {
+func metricsOfAllNodes(t *testing.T, nodes *localfarm.Cluster) string {
+	t.Helper()
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 	var all strings.Builder
-	for _, address := range s.nodes.HTTPAddrs() {
-		r, err := http.NewRequestWithContext(s.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
-		s.must(err)
-		r.Header.Set("Authorization", "Bearer "+s.nodes.Token())
+	for _, address := range nodes.HTTPAddrs() {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
+		must(err)
+		r.Header.Set("Authorization", "Bearer "+nodes.Token())
 		r.Close = true
 		answer, err := http.DefaultClient.Do(r)
-		s.must(err)
+		must(err)
 		_, err = io.Copy(&all, answer.Body)
 		answer.Body.Close()
-		s.must(err)
+		must(err)
 	}
 	return all.String()
 }
