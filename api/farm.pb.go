@@ -8295,6 +8295,7 @@ type Outcome struct {
 	StdoutEnd      []byte        `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
 	StderrEnd      []byte        `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
 	DiscardedFiles uint64        `protobuf:"varint,802,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // number of the files of which discarded names one; 0 if it is unknown
+	Permanent      bool          `protobuf:"varint,2521,opt,name=permanent,proto3" json:"permanent,omitempty"`                                // the attempt has ended as PERMANENT. The leader sets it, unless it runs release 0.10 or an earlier one
 	Slow           []*SlowStep   `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -8503,6 +8504,13 @@ func (x *Outcome) GetDiscardedFiles() uint64 {
 		return x.DiscardedFiles
 	}
 	return 0
+}
+
+func (x *Outcome) GetPermanent() bool {
+	if x != nil {
+		return x.Permanent
+	}
+	return false
 }
 
 func (x *Outcome) GetSlow() []*SlowStep {
@@ -10954,7 +10962,8 @@ func (x *Namespace) GetEngine() string {
 type History struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
-	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"` // a task runs in the namespace, or waits for its turn
+	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`  // a task runs in the namespace, or waits for its turn
+	Loops         []string               `protobuf:"bytes,2520,rep,name=loops,proto3" json:"loops,omitempty"` // the last loops with the namespace in their group, the oldest first; not from release 0.10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11001,6 +11010,13 @@ func (x *History) GetBusy() bool {
 		return x.Busy
 	}
 	return false
+}
+
+func (x *History) GetLoops() []string {
+	if x != nil {
+		return x.Loops
+	}
+	return nil
 }
 
 type Version struct {
@@ -12550,8 +12566,9 @@ func (x *QueueRetention) GetFailed() int64 {
 // Cautions are the facts that speak against the retry of a task.
 type Cautions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Codes         []string               `protobuf:"bytes,1,rep,name=codes,proto3" json:"codes,omitempty"`     // see package internal/work/caution
-	Refusal       string                 `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"` // with the code "refused": the reason
+	Codes         []string               `protobuf:"bytes,1,rep,name=codes,proto3" json:"codes,omitempty"`                       // see package internal/work/caution
+	Refusal       string                 `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`                   // with the code "refused": the reason
+	KeySince      string                 `protobuf:"bytes,3,opt,name=key_since,json=keySince,proto3" json:"key_since,omitempty"` // with the code "unique": says whether the key has succeeded since the failure; empty if that is unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12596,6 +12613,13 @@ func (x *Cautions) GetCodes() []string {
 func (x *Cautions) GetRefusal() string {
 	if x != nil {
 		return x.Refusal
+	}
+	return ""
+}
+
+func (x *Cautions) GetKeySince() string {
+	if x != nil {
+		return x.KeySince
 	}
 	return ""
 }
@@ -20135,16 +20159,20 @@ type Step struct {
 	OutputBytes       uint64       `protobuf:"varint,57,opt,name=output_bytes,json=outputBytes,proto3" json:"output_bytes,omitempty"`
 	FilesGaveWayRound uint64       `protobuf:"varint,58,opt,name=files_gave_way_round,json=filesGaveWayRound,proto3" json:"files_gave_way_round,omitempty"` // received files of the rounds up to this one were removed, because disks were low
 	// Details. The numbers are positions in namespaces.
-	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
-	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
-	Succeeded     []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the cell of a plain step has succeeded
-	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the cell
-	Changed       []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
-	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
-	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
-	Failed        []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages, as in MessageList; at most one of a plain step
-	Overwrites    string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
-	Repaired      bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
+	Namespaces []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Tasks      []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
+	Succeeded  []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the cell of a plain step has succeeded
+	Overtaken  []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the cell
+	Changed    []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
+	Replaced   []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
+	Obstacles  map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
+	Failed     []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages, as in MessageList; at most one of a plain step
+	Overwrites string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
+	Repaired   bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
+	// Nodes of release 0.10 and earlier lack the next three fields of a loop.
+	Changes       string `protobuf:"bytes,42,opt,name=changes,proto3" json:"changes,omitempty"`                                   // like overwrites, but also with the variables that the loop has not changed itself
+	SetupRepeated bool   `protobuf:"varint,43,opt,name=setup_repeated,json=setupRepeated,proto3" json:"setup_repeated,omitempty"` // one of these changes comes from a setup without an ID that has run again
+	Age           int64  `protobuf:"varint,44,opt,name=age,proto3" json:"age,omitempty"`                                          // time since it has begun
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20478,6 +20506,27 @@ func (x *Step) GetRepaired() bool {
 		return x.Repaired
 	}
 	return false
+}
+
+func (x *Step) GetChanges() string {
+	if x != nil {
+		return x.Changes
+	}
+	return ""
+}
+
+func (x *Step) GetSetupRepeated() bool {
+	if x != nil {
+		return x.SetupRepeated
+	}
+	return false
+}
+
+func (x *Step) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
 }
 
 type LoopList struct {
@@ -21240,7 +21289,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xe0\x06\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xff\x06\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -21273,7 +21322,8 @@ const file_farm_proto_rawDesc = "" +
 	"stdout_end\x18\xa0\x06 \x01(\fR\tstdoutEnd\x12\x1e\n" +
 	"\n" +
 	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\x12(\n" +
-	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\x12&\n" +
+	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\x12\x1d\n" +
+	"\tpermanent\x18\xd9\x13 \x01(\bR\tpermanent\x12&\n" +
 	"\x04slow\x18\x88\x0e \x03(\v2\x11.farm.v1.SlowStepR\x04slow\"p\n" +
 	"\bSlowStep\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -21503,10 +21553,11 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\v2\x15.farm.v1.VariableInfoR\tvariables\x128\n" +
 	"\fdeclarations\x18\v \x03(\v2\x14.farm.v1.DeclarationR\fdeclarations\x12%\n" +
 	"\x06stored\x18\f \x03(\v2\r.farm.v1.ItemR\x06stored\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\"L\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\"c\n" +
 	"\aHistory\x12,\n" +
 	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\x12\x13\n" +
-	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\"\x9c\x01\n" +
+	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x15\n" +
+	"\x05loops\x18\xd8\x13 \x03(\tR\x05loops\"\x9c\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04made\x18\x02 \x01(\x03R\x04made\x12\x12\n" +
@@ -21676,10 +21727,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x06queues\x18\x04 \x03(\v2\x17.farm.v1.QueueRetentionR\x06queues\">\n" +
 	"\x0eQueueRetention\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\x03R\x06failed\":\n" +
+	"\x06failed\x18\x02 \x01(\x03R\x06failed\"W\n" +
 	"\bCautions\x12\x14\n" +
 	"\x05codes\x18\x01 \x03(\tR\x05codes\x12\x18\n" +
-	"\arefusal\x18\x02 \x01(\tR\arefusal\"\x93\x01\n" +
+	"\arefusal\x18\x02 \x01(\tR\arefusal\x12\x1b\n" +
+	"\tkey_since\x18\x03 \x01(\tR\bkeySince\"\x93\x01\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -22340,8 +22392,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xfc\n" +
-	"\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xcf\v\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -22394,7 +22445,10 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"overwrites\x18( \x01(\tR\n" +
 	"overwrites\x12\x1a\n" +
-	"\brepaired\x18) \x01(\bR\brepaired\x1a<\n" +
+	"\brepaired\x18) \x01(\bR\brepaired\x12\x18\n" +
+	"\achanges\x18* \x01(\tR\achanges\x12%\n" +
+	"\x0esetup_repeated\x18+ \x01(\bR\rsetupRepeated\x12\x10\n" +
+	"\x03age\x18, \x01(\x03R\x03age\x1a<\n" +
 	"\x0eObstaclesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +

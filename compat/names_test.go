@@ -37,6 +37,9 @@ var needed = map[string][]string{
 	"package leases passes on why drafts do not fit into a worker":          {"scheduler.Complete.Shortage"},
 	"a drain, a stopping node and --idle-exit wait for the store of a loop": {"scheduler.State.UnstoredDrafts", "worker.Stats.HasDrafts"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
+	"the leader tells a script that starts again about its loops": {
+		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
+	},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

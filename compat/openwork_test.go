@@ -67,6 +67,12 @@ var worksOfLevel11 = []changedWork{
 		what: "a part that runs at most once", begin: onceStep{}.begin, finish: onceStep{}.finish,
 		before: "0 runs, fails: true", across: "0 runs, fails: true", after: "0 runs, fails: true",
 	},
+	{
+		what: "a script that starts again", begin: beginScript, finish: finishScript,
+		before: "3 skips, alarm: false, names the rate: false, refuses: true",
+		across: "3 skips, alarm: false, names the rate: true, refuses: true",
+		after:  "3 skips, alarm: false, names the rate: true, refuses: false",
+	},
 }
 
 // Nodes of the last release and of this version follow the old rules alike, whichever leads. The new

@@ -177,7 +177,7 @@ func testUnorderedStep(x teller) {
 		x.must(err)
 		r, err := v.Step(x.ctx, task, tasks.StepOptions{})
 		x.must(err)
-		if len(r.Notices) != warnings {
+		if len(r.Notices) != 1+warnings || !strings.Contains(r.Notices[0], "has already run in loose0 on") {
 			x.t.Errorf("step %s has the notices %q", task.ID, r.Notices)
 		}
 	}

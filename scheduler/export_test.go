@@ -57,3 +57,6 @@ func WantSpread(s *State, loop string) {
 		h.wanted = bySpareWorker
 	}
 }
+
+// ForgetMarks removes the marks of a loop, so that no change of its variables refuses it.
+func ForgetMarks(s *State, loop string) { s.steps.removeMarks(s.steps.find(loop)) }

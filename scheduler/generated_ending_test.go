@@ -176,7 +176,7 @@ func (h *history) checkLeaks() {
 			h.do(&ChangeStep{ID: id, Change: RemoveStep})
 		}
 	}
-	for _, name := range allNamespaces {
+	for _, name := range slices.Concat(allNamespaces, []string{samplesLoop}) {
 		h.do(&Submit{ID: "remove-" + name, Namespace: name, Kind: Drop})
 	}
 	for _, d := range slices.Clone(h.s.Deployments()) {

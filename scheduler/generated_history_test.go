@@ -74,7 +74,8 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}}
+	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{},
+		&markWatch{loops: map[string]*watchedLoop{}}}
 }
 
 type faultKind string

@@ -18,7 +18,7 @@ var level10 = levelPair{
 	newer:       10,
 	newFeatures: []string{"files of a round", "interrupted step", "paused restore", "run rounds", "skip a message", "store now and then"},
 	avoided: []string{"yield", "divided batch", "divided fold", "task behind a withheld message", "wait in a loop", "request in a loop",
-		"loop with retries", "continued loop", "undo a loop", "borrowed ID", "removed failure of a job"},
+		"loop with retries", "continued loop", "undo a loop", "borrowed ID", "removed failure of a job", "empty the samples"},
 	rows: []intendedDifference{{
 		reason:      "a part has the priority and the place of its batch",
 		ordinaryUse: "TestPriorityOfAJobReachesItsTasks",
@@ -309,17 +309,9 @@ func expectSetups(e *evidence, want view) {
 // expectRefusalAfterReset knows one kind of reset: the removal of namespaces that the loop has created.
 func expectRefusalAfterReset(e *evidence, want view) {
 	c, opens := e.command.(*OpenStep)
-	if !opens || e.seen.steps[c.ID] == nil || len(e.seen.steps[c.ID].wiped) == 0 {
-		return
+	if opens && e.seen.steps[c.ID].isWiped() {
+		e.wantRefusal(want, Conflict)
 	}
-	for _, variables := range e.seen.steps[c.ID].wiped {
-		for _, isWiped := range variables {
-			if !isWiped {
-				return
-			}
-		}
-	}
-	e.wantRefusal(want, Conflict)
 }
 
 func expectUndoWithRepair(e *evidence, want view) {

@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 
 var level11 = levelPair{
 	newer:       11,
-	avoided:     []string{"ID of a removed task", "removal of last files", changingWorkers},
+	avoided:     []string{"ID of a removed task", "removal of last files", "empty the samples", changingWorkers},
 	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch"},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
@@ -53,6 +54,11 @@ var level11 = levelPair{
 		ordinaryUse: "TestWorkerThatCannotHelpCausesNoStore",
 		needs:       "loop, run rounds, store now and then, join a worker, scarce workers, " + changingWorkers,
 		expect:      expectStoreForASpareWorker,
+	}, {
+		reason:      "a loop is not refused after a task that has emptied its variables, and is no setup",
+		ordinaryUse: "TestOnlyARepeatedSetupRefusesItsLoop",
+		needs:       "stop a loop, empty the samples",
+		expect:      expectEmptiedSamples,
 	}},
 }
 
@@ -124,4 +130,24 @@ func expectRemovedFiles(e *evidence, want view) {
 			want[factOf(taskState, t)] = ""
 		}
 	}
+}
+
+// expectEmptiedSamples lets the older level forget the marks of a loop that it has refused for them. It
+// knows two repetitions of a setup, after which the refusal must stay: that of emptySamples, and a removal.
+func expectEmptiedSamples(e *evidence, want view) {
+	c, opens := e.command.(*OpenStep)
+	if !opens || !strings.Contains(e.result.Detail, "back to their content from before round 1") {
+		return
+	}
+	if c.ID == samplesLoop && bytes.Equal(e.seen.tasks["samples-setup"].Body, e.seen.tasks["samples-last"].Body) {
+		return
+	}
+	if e.seen.steps[c.ID].isWiped() {
+		return
+	}
+	e.wantAll(want, e.replayed(func(h *history, _ Command) {
+		if h.eventCount+1 == e.eventCount {
+			ForgetMarks(h.s, c.ID)
+		}
+	}))
 }

@@ -39,6 +39,21 @@ type stepLife struct {
 	repairs map[string]repairPhase
 }
 
+// isWiped reports whether removals have deleted all variables of a step, which can be nil.
+func (x *stepLife) isWiped() bool {
+	if x == nil {
+		return false
+	}
+	for _, variables := range x.wiped {
+		for _, isWiped := range variables {
+			if !isWiped {
+				return false
+			}
+		}
+	}
+	return len(x.wiped) > 0
+}
+
 // repairPhase tells what other work has done to a namespace since a loop has changed it.
 type repairPhase int
 

@@ -27,7 +27,7 @@ var loopSubject = subject{
 	frequent: []string{"request", "relative deadline", "resources"},
 	actions: []action{
 		{"loop", 8, func(h *history) bool { return h.runLoop(h.loopID()) }},
-		{"stop a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: StopStep}) }},
+		{"stop a loop", 1, (*history).stopLoop},
 		{"remove a loop", 1, (*history).removeLoop},
 		{"skip a message", 1, (*history).skipMessage},
 		{"receive files", 2, (*history).receiveFiles},
@@ -177,6 +177,15 @@ func (h *history) runLoop(id string) bool {
 		}
 	}
 	return h.request(c)
+}
+
+// stopLoop stops a loop. If there is none, the user may run the script of emptySamples instead.
+func (h *history) stopLoop() bool {
+	id := h.loopID()
+	if h.s.StepInfo(id, nil) == nil && h.uses("empty the samples", 1) {
+		return h.emptySamples()
+	}
+	return h.request(&ChangeStep{ID: id, Change: StopStep})
 }
 
 // skipMessage lets a loop continue without its first failed task.

@@ -18,6 +18,7 @@ import (
 //	tasks, jobs, steps,        the actions of users and operators, by subject
 //	services, access, operation
 //	stretches                  loops that store now and then, with their promises
+//	marks                      what a loop tells a script that starts again
 //	ends                       workers that leave or join during such loops
 //	queries, damage            two larger actions: all questions, and commands with a wrong byte
 //	options                    what a submission can ask for

@@ -429,6 +429,9 @@ const (
 	spreadStretches = 11
 	// awaitedStretches is the level from which the farm waits for the drafts of a silent worker. See steps_stretch_patience.go.
 	awaitedStretches = 11
+	// recordedSetups is the level from which the mark of a loop has its setup, and the changes of the
+	// variables that it only reads. See steps_setups.go and steps_changes.go.
+	recordedSetups = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -29,6 +29,8 @@ import (
 //	steps_trail.go   namespaces keep their content from before the last steps
 //	steps_repair.go  an undo takes back the repairs of a loop too
 //	steps_marks.go   a loop marks its namespaces for a script that starts again
+//	steps_setups.go  the mark tells a repeated setup from other work
+//	steps_changes.go the mark lists the variables that other work has changed
 //	steps_store.go   the records
 //
 // A step is open, and in memory, while it has live tasks or expects some. An event only changes

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"slices"
+	"strings"
 
 	"farm/internal/wire"
 )
@@ -10,6 +11,8 @@ import (
 // serves a script that starts again from the top:
 //
 //	steps_overwrite.go   it shows whether other work has overwritten the loop's variables
+//	steps_setups.go      it tells a repeated setup from other work
+//	steps_changes.go     it lists the other variables that have changed
 //	retention_setup.go   it keeps the named tasks from before the loop, so that they do not run again
 //
 // A mark lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
@@ -28,6 +31,16 @@ type loopMark struct {
 	opened    uint64 // stepRecord.opened when the loop last changed the namespace
 	isPartial bool   // the loop has changed variables that the list lacks
 	variables []markedVariable
+
+	// From the level recordedSetups on.
+	knowsSetups bool            // the loop has first changed the namespace at that level
+	setups      []contentSum    // see setupSum
+	others      []otherVariable // sorted by key, like variables
+}
+
+// findVariable returns the position of a key in the variables of a mark, and whether it is there.
+func (m *loopMark) findVariable(key string) (at int, isKnown bool) {
+	return slices.BinarySearchFunc(m.variables, key, func(v markedVariable, key string) int { return strings.Compare(v.key, key) })
 }
 
 // markedVariable is a variable that a loop has changed.
@@ -42,6 +55,8 @@ type markedVariable struct {
 
 	absorbed string // an earlier overwriter, on whose value the loop has built
 	resetAt  uint64 // counters.Order when other work left it with its first content, or 0
+
+	repeatedBy string // the last other task that has changed it, if that task has repeated a setup
 }
 
 // opened returns counters.Order at the newest command that has begun or continued a loop.
@@ -119,7 +134,41 @@ func (l *stepStore) putMarks(namespace string, marks []*loopMark) {
 			b = wire.AppendUint(wire.AppendString(b, v.absorbed), v.resetAt)
 		}
 	}
+	if slices.ContainsFunc(marks, func(m *loopMark) bool { return m.knowsSetups || len(m.others) > 0 }) {
+		for _, m := range marks {
+			b = m.appendSetups(b)
+		}
+	}
 	l.rec.Put(marksPrefix+namespace, b)
+}
+
+// appendSetups appends the fields of the level recordedSetups.
+func (m *loopMark) appendSetups(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendBool(b, m.knowsSetups), uint64(len(m.setups)))
+	for _, sum := range m.setups {
+		b = wire.AppendUint(b, uint64(sum))
+	}
+	for _, v := range m.variables {
+		b = wire.AppendString(b, v.repeatedBy)
+	}
+	b = wire.AppendUint(b, uint64(len(m.others)))
+	for _, v := range m.others {
+		b = wire.AppendUint(wire.AppendString(wire.AppendString(b, v.key), v.task), uint64(v.left))
+	}
+	return b
+}
+
+func (m *loopMark) readSetups(r *wire.Reader) {
+	m.knowsSetups = r.Bool()
+	for range r.Count() {
+		m.setups = append(m.setups, contentSum(r.Uint()))
+	}
+	for i := range m.variables {
+		m.variables[i].repeatedBy = r.String()
+	}
+	for range r.Count() {
+		m.others = append(m.others, otherVariable{key: r.String(), task: r.String(), left: contentSum(r.Uint())})
+	}
 }
 
 func decodeMarks(b []byte) (marks []*loopMark, err error) {
@@ -136,6 +185,11 @@ func decodeMarks(b []byte) (marks []*loopMark, err error) {
 			m.variables = append(m.variables, v)
 		}
 		marks = append(marks, m)
+	}
+	if len(r.Rest()) > 0 {
+		for _, m := range marks {
+			m.readSetups(r)
+		}
 	}
 	return marks, r.Done()
 }

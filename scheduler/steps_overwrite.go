@@ -17,9 +17,8 @@ import (
 // So the mark of a loop follows the variables that the loop has changed:
 //
 //	other work has                                     the loop's command
-//	changed only functions and other variables         continues
 //	overwritten some of these variables                warns, and continues
-//	given all of them their content before round 1     is refused
+//	given all of them their content before round 1     is refused, if a setup has run again (steps_setups.go)
 //	put back the values that the loop had left         continues
 //
 // A loop that still runs builds on a reset value at once. So the reset counts until other work
@@ -33,11 +32,14 @@ func sumOf(it *Item) contentSum {
 	if it == nil {
 		return 0
 	}
-	stored := it.Value
 	if it.Manifest != nil {
-		stored = it.Manifest.AppendTo(nil)
+		return sumOfBytes(it.Manifest.AppendTo(nil))
 	}
-	hash := chunk.HashOf(stored)
+	return sumOfBytes(it.Value)
+}
+
+func sumOfBytes(b []byte) contentSum {
+	hash := chunk.HashOf(b)
 	return contentSum(binary.BigEndian.Uint64(hash[:]) | 1)
 }
 
@@ -69,11 +71,21 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 		if markOf(marks, x) == nil {
 			marks, hasChanged = withMark(marks, x, x.positions[n.Name]), true
 		}
-		hasChanged = s.namespaces.markOwnChange(markOf(marks, x), x, n, c) || hasChanged
+		m := markOf(marks, x)
+		isFirstChange := len(m.variables) == 0 && !m.isPartial && !m.knowsSetups
+		if s.Level >= recordedSetups && isFirstChange {
+			m.setups = s.namespaces.findSetups(n.Name, marks, s.tasks)
+			m.knowsSetups, hasChanged = true, true
+		}
+		hasChanged = s.namespaces.markOwnChange(m, x, n, c) || hasChanged
 	}
 	for _, m := range marks {
-		if k := t.link(); k == nil || k.serial != m.serial {
-			hasChanged = s.markOtherWork(m, n, t, c) || hasChanged
+		if k := t.link(); k != nil && k.serial == m.serial {
+			continue
+		}
+		hasChanged = s.namespaces.markOtherWork(m, n, t, c, s.Order) || hasChanged
+		if s.Level >= recordedSetups {
+			hasChanged = s.namespaces.markOtherVariables(m, n, t, c) || hasChanged
 		}
 	}
 	if hasChanged {
@@ -101,9 +113,12 @@ func (s *State) followLoopsOnRemoval(n *NamespaceRecord, t *TaskRecord) {
 // markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has changed.
 func (d *namespaceStore) markOwnChange(m *loopMark, x *stepRecord, n *NamespaceRecord, c *Delta) (hasChanged bool) {
 	hasChanged = m.opened != x.opened()
+	if hasChanged { // the continued loop can read the new variables, so their next change counts
+		m.others = slices.DeleteFunc(m.others, otherVariable.isNew)
+	}
 	m.opened = x.opened()
 	add := func(key string) {
-		at, isKnown := slices.BinarySearchFunc(m.variables, key, func(v markedVariable, key string) int { return strings.Compare(v.key, key) })
+		at, isKnown := m.findVariable(key)
 		switch {
 		case !strings.HasPrefix(key, variablePrefix):
 		case !isKnown && len(m.variables) == maxMarkedVariables:
@@ -134,7 +149,8 @@ func (v *markedVariable) forgetOverwriter() { v.overwriter, v.version, v.left = 
 func (v *markedVariable) culprit() string { return cmp.Or(v.overwriter, v.absorbed) }
 
 // markOtherWork adds the change of another task to the mark of a loop, and reports whether the mark has changed.
-func (s *State) markOtherWork(m *loopMark, n *NamespaceRecord, t *TaskRecord, c *Delta) (hasChanged bool) {
+// order is counters.Order.
+func (d *namespaceStore) markOtherWork(m *loopMark, n *NamespaceRecord, t *TaskRecord, c *Delta, order uint64) (hasChanged bool) {
 	resets := false
 	for i := range m.variables {
 		v := &m.variables[i]
@@ -144,33 +160,36 @@ func (s *State) markOtherWork(m *loopMark, n *NamespaceRecord, t *TaskRecord, c 
 		}
 		before, sum := *v, sumOf(it)
 		if v.overwriter == "" {
-			v.overwriter, v.version, v.left = t.ID, n.Version, s.namespaces.sumOfItem(n.Name, v.key)
+			v.overwriter, v.version, v.left = t.ID, n.Version, d.sumOfItem(n.Name, v.key)
 		}
 		if sum == v.left {
 			v.forgetOverwriter()
 		}
-		v.resetAt = 0
+		v.resetAt, v.repeatedBy = 0, ""
+		if v.overwriter != "" && m.repeatsSetup(t, v, sum) {
+			v.repeatedBy = t.ID
+		}
 		resets = resets || (sum == v.first && v.overwriter != "")
 		hasChanged = hasChanged || *v != before
 	}
 	if resets {
-		s.markResetVariables(m, n, c)
+		d.markResetVariables(m, n, c, order)
 	}
 	return hasChanged || resets
 }
 
 // markResetVariables marks all variables that have their first content after a delta. That includes
 // variables outside the delta, such as a sum that the loop sets to 0 at the end of each round.
-func (s *State) markResetVariables(m *loopMark, n *NamespaceRecord, c *Delta) {
+func (d *namespaceStore) markResetVariables(m *loopMark, n *NamespaceRecord, c *Delta, order uint64) {
 	for i := range m.variables {
 		v := &m.variables[i]
 		it, changes := c.outcomeOf(v.key)
 		sum := sumOf(it)
 		if !changes {
-			sum = s.namespaces.sumOfItem(n.Name, v.key)
+			sum = d.sumOfItem(n.Name, v.key)
 		}
 		if sum == v.first {
-			v.resetAt = s.Order
+			v.resetAt = order
 		}
 	}
 }
@@ -182,7 +201,8 @@ type overwrite struct {
 }
 
 // findReset returns one of the overwritten variables if other work has given all variables of a loop
-// their first content, and otherwise nil. It prefers a variable on which the loop has built since.
+// their first content, and a setup has run again. Otherwise it returns nil. It prefers a variable on
+// which the loop has built since.
 func (l *stepStore) findReset(x *stepRecord, namespaces *namespaceStore) (found *overwrite) {
 	for position, name := range x.group {
 		m := markOf(l.marksIn(name), x)
@@ -198,7 +218,8 @@ func (l *stepStore) findReset(x *stepRecord, namespaces *namespaceStore) (found 
 				return nil
 			}
 			isPreferred := found == nil || v.overwriter == ""
-			if wasReset && v.culprit() != "" && isPreferred {
+			isBySetup := v.culprit() != "" && (v.repeatedBy != "" || !m.knowsSetups)
+			if wasReset && isBySetup && isPreferred {
 				found = &overwrite{v, name}
 			}
 		}

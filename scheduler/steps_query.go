@@ -39,6 +39,9 @@ type StepDetails struct {
 
 	Overwrites string // names the variables of a loop that other work has changed, or is empty
 	Repaired   bool   // an undo of the loop takes back its repairs too
+
+	Changes       string // like Overwrites, but also with the variables that the loop has not changed itself
+	SetupRepeated bool   // one of these changes may come from a setup without an ID that has run again
 }
 
 // maxListedFailures is the greatest length of StepDetails.Failed.
@@ -102,6 +105,7 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
 	}
 	v.Reset, v.Overwrites = s.steps.describeOverwrites(x, &s.namespaces)
+	v.Changes, v.SetupRepeated = s.steps.describeChanges(x)
 	v.Repaired = x.repaired
 	if x.failed > 0 {
 		v.Failed = s.tasks.failedInStep(x, 0, maxListedFailures)

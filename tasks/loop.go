@@ -11,6 +11,9 @@ import (
 	"farm/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/feature"
+	"farm/internal/work/remark"
+	"farm/internal/work/rerun"
+	"farm/internal/work/wording"
 )
 
 // Loop describes a step that the farm repeats, see StepOptions.Rounds.
@@ -29,8 +32,8 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled cells and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Warnings name the variables of the loop that other work has overwritten. Below feature level 10, they name the
-	// namespaces that were set, restored or removed.
+	// Warnings name the variables in its namespaces that other work has changed since the loop began. At feature level 10,
+	// they name only the variables that the loop has changed too, and below it the namespaces that were set, restored or removed.
 	Warnings []string
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks. Like the following
 	// fields, it needs feature level 10.
@@ -66,7 +69,7 @@ type Loop struct {
 func newLoop(x *api.Step) *Loop {
 	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
 		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
-		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: stepWarnings(x)}
+		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: loopWarnings(x)}
 	if l.State == Failed {
 		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
 	}
@@ -167,6 +170,7 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 		}
 		if State(now.State) == Running { // the answer has no details
 			now.Namespaces, now.Replaced, now.Overwrites = x.Namespaces, x.Replaced, x.Overwrites
+			now.Changes, now.SetupRepeated = x.Changes, x.SetupRepeated
 		}
 		x = now
 	}
@@ -199,18 +203,23 @@ func (c *Client) changeLoop(ctx context.Context, id string, change api.ChangeSte
 
 // loop is View.Step with rounds.
 func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
-	var shown []string
+	var warnings []string
 	var err error
 	if t.ID == "" {
 		t.ID = NewID()
-	} else if shown, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
+	} else if warnings, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
 		return nil, err
 	}
 	x, err := v.openLoop(ctx, t, o)
 	if err != nil {
 		return nil, err
 	}
-	report := &StepReport{ID: t.ID, Notices: loopNotices(x)}
+	hadEnded, isWarned := State(x.State) == Succeeded, slices.Contains(warnings, changeWarning(x))
+	report := &StepReport{ID: t.ID, Notices: loopNotices(x, isWarned)}
+	if !remark.Wanted(ctx) { // otherwise an interface has shown them
+		report.Notices = append(report.Notices, warnings...)
+	}
+	overwrites, replaced := x.Overwrites, len(x.Replaced)
 	if !o.Detach {
 		x, err = v.c.awaitLoop(ctx, x, o.Watch)
 	}
@@ -219,7 +228,11 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	}
 	report.Loop = newLoop(x)
 	report.Notices = append(report.Notices, report.Loop.RoundWarnings...)
-	report.Notices = append(report.Notices, without(report.Loop.Warnings, shown)...)
+	if isOverwritten := x.Overwrites != overwrites || len(x.Replaced) > replaced; isOverwritten && !hadEnded { // while it ran
+		if warning := changeWarning(x); warning != "" {
+			report.Notices = append(report.Notices, warning)
+		}
+	}
 	if err != nil {
 		return report, err
 	}
@@ -257,6 +270,8 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 		v.c.interruptLoop(ctx, t.ID, nil)
 	}
 	switch {
+	case wording.IsOtherLoop(err):
+		return nil, fmt.Errorf("run loop %s: %w\n%s", t.ID, err, rerun.StartOver)
 	case err != nil:
 		return nil, fmt.Errorf("run loop %s: %w", t.ID, err)
 	case x.GetId() == "":
@@ -283,14 +298,20 @@ func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) e
 	return fmt.Errorf(text, ErrConflict, p.Loops[0])
 }
 
-func loopNotices(x *api.Step) (list []string) {
+// loopNotices returns the line for a command that finds its loop. isWarned means that a warning has
+// named the changes of other work.
+func loopNotices(x *api.Step, isWarned bool) []string {
 	switch {
-	case State(x.State) == Succeeded:
-		list = append(list, fmt.Sprintf("loop %s has already ended after round %d, and does not run again", x.Id, x.Done))
 	case State(x.State) == Running && x.Done > 0:
-		list = append(list, fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done))
+		return []string{fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done)}
+	case State(x.State) != Succeeded:
+		return nil
 	}
-	return list
+	notice := fmt.Sprintf("loop %s has already ended after round %d on %s, so it is skipped, and does not run again", x.Id, x.Done, rerun.Date(unixTime(x.Active)))
+	if fact := changeFact(x); fact != "" && !isWarned {
+		notice += "; since it began, " + fact
+	}
+	return []string{notice}
 }
 
 // stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a client

@@ -10,7 +10,9 @@ import (
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/group"
 	"farm/internal/work/remark"
+	"farm/internal/work/rerun"
 )
 
 // warnOfUnfinishedLoop warns the reader of a view in which a loop is in the middle of a round. The
@@ -25,11 +27,10 @@ func (n *Namespace) warnOfUnfinishedLoop(ctx context.Context) {
 	(&View{c: n.c, names: []string{n.name}, stale: n.stale}).warnOfUnfinishedLoop(ctx)
 }
 
-// warnBeforeLoop warns if a named loop is about to run on doubtful variables: other work has
-// overwritten them, or they are the results of a removed loop. A loop can run for hours, so its
-// report would come too late. The result has the warnings that an interface has shown, which the
-// report must not repeat.
-func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (shown []string, err error) {
+// warnBeforeLoop warns if a named loop is about to run on doubtful variables, or among commands that
+// the farm may have forgotten. A loop can run for hours, so its report would come too late. The
+// result has the warnings about a loop that exists.
+func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (warnings []string, err error) {
 	x, err := v.c.findStep(ctx, t.ID, true)
 	if refusesRecord(err) { // the request that opens the loop has the better error
 		return nil, nil
@@ -38,20 +39,17 @@ func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (sho
 		return nil, err
 	}
 	if x.GetRounds() == 0 {
-		v.warnOfRemovedLoop(ctx, t.ID)
+		v.warnBeforeFirstRound(ctx, t.ID)
 		return nil, nil
 	}
 	if x.StoreEvery != 0 && o.StoreEvery == 0 {
 		v.c.warnOfLostInterval(ctx, x, t, o)
 	}
-	for _, warning := range stepWarnings(x) {
-		if remark.Tell(ctx, warning) {
-			shown = append(shown, warning)
-		} else {
-			warnOnce(warning)
-		}
+	warnings = v.c.warningsOfRepetition(ctx, x, o.Rounds)
+	for _, warning := range warnings {
+		tellOrWarn(ctx, "%s", warning)
 	}
-	return shown, nil
+	return warnings, nil
 }
 
 // warnOfLostInterval names the consequences of a command that lacks the StoreEvery of its loop.
@@ -75,24 +73,32 @@ func (c *Client) warnOfLostInterval(ctx context.Context, x *api.Step, t *Task, o
 	}
 }
 
+// warnBeforeFirstRound warns if a new loop may have run before. It reads only both ends of the group,
+// of which one can be a coordinator without state.
+func (v *View) warnBeforeFirstRound(ctx context.Context, id string) {
+	if len(v.names) == 0 || group.LacksName(id) {
+		return
+	}
+	for _, name := range slices.Compact([]string{v.names[0], v.names[len(v.names)-1]}) {
+		if v.c.warnOfRemovedLoop(ctx, id, name) || v.c.warnOfOlderLoop(ctx, id, name) {
+			return
+		}
+	}
+}
+
 // warnOfRemovedLoop warns if a new loop would build on the results of a removed loop with its ID.
 //
 // That happens when a script starts again after "farm task remove": its setup has an ID too, and is
 // skipped. It cannot be an error, because other scripts free the ID on purpose to run further rounds.
-// The function reads only both ends of the group, of which one can be a coordinator without state.
-func (v *View) warnOfRemovedLoop(ctx context.Context, id string) {
-	if len(v.names) == 0 {
-		return
+func (c *Client) warnOfRemovedLoop(ctx context.Context, id, namespace string) (hasWarned bool) {
+	// The namespace can be new. Other errors recur in the request that opens the loop.
+	history, _ := c.Namespace(namespace).Changes(ctx)
+	if !keepsResultsOfLoop(history, id) {
+		return false
 	}
-	for _, name := range slices.Compact([]string{v.names[0], v.names[len(v.names)-1]}) {
-		// The namespace can be new. Other errors recur in the request that opens the loop.
-		history, _ := v.c.Namespace(name).Changes(ctx)
-		if keepsResultsOfLoop(history, id) {
-			tellOrWarn(ctx, "warning: loop %s begins at round 1, but %s still has the results of a removed loop with that ID, "+
-				"so the new result can be wrong; to start over, use new IDs for both the setup and the loop", id, name)
-			return
-		}
-	}
+	tellOrWarn(ctx, "warning: loop %s begins at round 1, but %s still has the results of a removed loop with that ID, "+
+		"so the new result can be wrong; %s", id, namespace, rerun.StartOver)
+	return true
 }
 
 // keepsResultsOfLoop reports whether a loop has changed variables in a history, and no later task has
@@ -117,11 +123,6 @@ func keepsResultsOfLoop(history []VersionChanges, id string) (keeps bool) {
 		}
 	}
 	return keeps
-}
-
-// without returns a copy of a list without the elements of another.
-func without(list, unwanted []string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(text string) bool { return slices.Contains(unwanted, text) })
 }
 
 // skipMessage removes a failed message for which a loop waits. refusal is the answer to the usual

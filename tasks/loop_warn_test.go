@@ -68,7 +68,7 @@ func TestWarningsOfALostInterval(t *testing.T) {
 		{level: 10, state: Succeeded, done: 9},
 	} {
 		faketime.Test(t, func(t *testing.T) {
-			x := &api.Step{Id: "heat", State: string(row.state), Rounds: 9, Done: row.done, StoreEvery: int64(time.Minute)}
+			x := &api.Step{Id: "heat", Age: 1, State: string(row.state), Rounds: 9, Done: row.done, StoreEvery: int64(time.Minute)}
 			c := clientOfLoop(t, row.level, x)
 			var told []string
 			ctx := remark.To(t.Context(), func(text string) { told = append(told, text) })

@@ -4,16 +4,17 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/rerun"
+	"farm/internal/work/wording"
 )
 
 // WithID returns a view for the setup of a program that may start again. Each variable that the view sets, as with
 // [Var.Push] and [Var.Scatter], is set only once under that ID, even if it has changed since. The same ID with another value
-// is ErrConflict. A step of the view gets the ID, unless its task has one.
+// is ErrConflict. A call that is skipped says so with log/slog. A step of the view gets the ID, unless its task has one.
 //
 // The farm remembers the ID for 7 days, and from feature level 10 for as long as a later loop in these namespaces.
 func (v *View) WithID(id string) *View {
@@ -44,12 +45,44 @@ func (n *Namespace) nameChange(ctx context.Context, q *api.SetKey, value []byte)
 	return nil
 }
 
-// explainConflict adds the user's ID to the conflict of a named set, because its task has a derived ID.
-func (n *Namespace) explainConflict(err error) error {
-	if n.id == "" || !errors.Is(err, ErrConflict) {
-		return err
+// gatherSets returns the receiver for the outcomes of a named set in one or several namespaces. The
+// caller must call tell after the last set. If the context has a receiver, its owner tells the user.
+func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
+	if id == "" || rerun.SetsOf(ctx) != nil {
+		return ctx, func() {}
 	}
-	return fmt.Errorf("%w (the ID %s is for one value of each variable: use another ID for another value)", err, n.id)
+	sets := &rerun.Sets{ID: id, Variable: key}
+	return sets.Gather(ctx), func() { tellOrWarn(ctx, "%s", sets.Notice()) }
+}
+
+// setOnce makes a set that nameChange has named, and reports a skip or a conflict with the user's ID.
+func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey, write func() error) error {
+	ctx, tell := gatherSets(ctx, n.id, q.Key)
+	defer tell()
+	earlier := n.c.findSet(ctx, q.Id)
+	err := write()
+	switch sets := rerun.SetsOf(ctx); {
+	case wording.IsOtherChange(err): // the farm's text has only the derived ID
+		return fmt.Errorf("%w: %s", ErrConflict, sets.Refuse(n.name, n.c.namedLoopsIn(ctx, n.name)))
+	case err == nil && earlier != nil:
+		sets.Skip(n.name, unixTime(earlier.Finished))
+	}
+	return err
+}
+
+// maxSetTries is the number of tasks that the farm creates for one set while other changes come first.
+const maxSetTries = 100
+
+// findSet returns the task that has already carried out a set, or nil. The set itself reports errors.
+func (c *Client) findSet(ctx context.Context, id string) *api.Task {
+	t, _ := c.findTask(ctx, id)
+	for try := 1; try < maxSetTries && State(t.GetState()) == Failed; try++ {
+		t, _ = c.findTask(ctx, fmt.Sprintf("%s.%d", id, try))
+	}
+	if State(t.GetState()) != Succeeded {
+		return nil
+	}
+	return t
 }
 
 // named returns a task with the ID of the view, unless it has its own.

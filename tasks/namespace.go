@@ -140,12 +140,17 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 	}
 	x.fill(q)
 	q.Namespace, q.Key = n.name, key
-	if q.Id == "" {
-		if err := n.nameChange(ctx, q, x.data); err != nil {
-			return fmt.Errorf("set %s in %s: %w", key, n.name, err)
-		}
+	write := func() error { return n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}}) }
+	if q.Id != "" {
+		return write()
 	}
-	return n.explainConflict(n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}}))
+	if err := n.nameChange(ctx, q, x.data); err != nil {
+		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+	}
+	if n.id == "" {
+		return write()
+	}
+	return n.setOnce(ctx, q, write)
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in

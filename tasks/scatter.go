@@ -19,6 +19,8 @@ import (
 // that fits all values, so cells see objects as maps.
 func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
 	example := commonExample(values, exampleOfJSON)
+	ctx, tell := gatherSets(ctx, v.id, key)
+	defer tell()
 	return v.each(func(i int, n *Namespace) error {
 		from, to := v.share(i, len(values))
 		return n.setPart(ctx, key, &sentValue{data: jsonArray(values[from:to])}, example)
@@ -41,6 +43,8 @@ func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value,
 	if err != nil {
 		return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
 	}
+	ctx, tell := gatherSets(ctx, v.id, key)
+	defer tell()
 	return v.each(func(i int, n *Namespace) error { return n.setPart(ctx, key, parts[i], example) })
 }
 

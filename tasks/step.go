@@ -33,8 +33,8 @@ type StepOptions struct {
 	// Rounds makes the step a [Loop], which the farm repeats so many times even if the client ends. A round includes its messages.
 	// The same call finds the loop again, and continues it after a stop. After a failure it needs Resume, with any view, and
 	// can then bring other code and options. Cancel stops the loop after its round, unless the cause of the context is
-	// ErrDetached. If other work has overwritten the loop's variables, Step logs a warning first; if that work has reset
-	// all of them, the error is ErrConflict. Result receives the tasks of the last
+	// ErrDetached. If other work has changed variables of a loop with rounds left, Step logs a warning first; if a repeated
+	// setup has reset all that the loop has changed, the error is ErrConflict. Result receives the tasks of the last
 	// round, or the failed ones. A loop has no Prepare, and needs feature level 9.
 	Rounds int
 	// StoreEvery lets a loop store its variables only after this time, and at its end, instead of
@@ -85,6 +85,7 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	began := time.Now()
 	s.run(ctx)
 	s.seal(ctx)
+	s.notices = append(s.noticesOfRepetition(ctx), s.notices...)
 	s.warnIfOvertaken(ctx, began)
 	s.notices = append(s.notices, s.times.warnings()...)
 	report, err := s.report()

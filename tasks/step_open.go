@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 	"farm/tasks/internal/conn"
 )
@@ -93,8 +93,10 @@ func refusesRecord(err error) bool { return errors.Is(err, ErrDenied) || errors.
 func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 	r, err := s.c.conn.Do(ctx, openStepCall(q), false)
 	switch {
-	case refusesRecord(err), err == nil && r.GetStep().GetId() == "":
+	case refusesRecord(err):
 		return s.beginUnrecorded(ctx, v)
+	case err == nil && r.GetStep().GetId() == "": // the tasks of a setup outlast the record of their step
+		return s.beginAmongTasks(ctx, v)
 	case errors.Is(err, ErrConflict): // if the view has moved, the error lists the namespaces concerned
 		return cmp.Or(s.checkEarlierTasks(ctx, v), err)
 	case err != nil:
@@ -102,8 +104,17 @@ func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 	case s.wasUndoneWithoutRecord(ctx, r.GetStep()):
 		return s.beginUnrecorded(ctx, v)
 	}
-	s.follow(r.GetStep())
+	s.follow(ctx, r.GetStep())
 	return nil
+}
+
+// beginAmongTasks prepares a step without a record, some of whose tasks exist.
+func (s *step) beginAmongTasks(ctx context.Context, v *View) error {
+	err := s.beginUnrecorded(ctx, v)
+	if err == nil && s.all[0].ranAt == 0 { // without the first task, nothing has looked for the others
+		_ = s.checkEarlierTasks(ctx, v) // the submissions report the conflicts
+	}
+	return err
 }
 
 // resume opens a step again, after it has checked that Resume leaves out no failed namespace.
@@ -117,7 +128,7 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 	case x == nil, s.wasUndoneWithoutRecord(ctx, x):
 		return s.beginUnrecorded(ctx, v)
 	case !x.Undone && x.Rounds == 0: // the farm refuses the others
-		s.follow(x)
+		s.follow(ctx, x)
 		if err := s.checkEarlierTasks(ctx, v); err != nil {
 			return err
 		}
@@ -146,15 +157,21 @@ func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *
 	return r.GetStep(), err
 }
 
-// follow takes the IDs of the tasks from the record, and tells the user what earlier calls have done.
-func (s *step) follow(x *api.Step) {
+// follow takes the IDs of the tasks from the record, and notes what earlier calls have done.
+func (s *step) follow(ctx context.Context, x *api.Step) {
 	s.isRecorded = true
 	s.isRepeated = len(x.Succeeded) > 0
 	s.takeIDs(x)
-	if len(x.Succeeded) > 0 && s.options.Resume == nil {
-		s.notices = append(s.notices, fmt.Sprintf("step %s has already run in %s, and does not run there again", x.Id, someNamespaces(x, x.Succeeded)))
+	for _, position := range x.Succeeded {
+		if int(position) < len(s.all) && s.all[position].namespace == x.Namespaces[position] {
+			s.all[position].ranAt = x.Began
+		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 { // the step has grown around its first cell
+			s.all[0].ranAt = x.Began
+		}
 	}
-	s.notices = append(s.notices, stepWarnings(x)...)
+	if s.c.wasResetWithoutID(ctx, x) {
+		s.notices = append(s.notices, resetWarning(x))
+	}
 }
 
 // takeIDs finds the task that has the ID of the step itself. All other IDs follow from their
@@ -166,19 +183,6 @@ func (s *step) takeIDs(x *api.Step) {
 			p.id = s.task.ID
 		}
 	}
-}
-
-// stepWarnings returns a warning if the effect of a repeated step may be gone.
-func stepWarnings(x *api.Step) (list []string) {
-	if x.Overwrites != "" {
-		return []string{fmt.Sprintf("warning: other work has overwritten variables of loop %s, so its result can be wrong: %s; "+
-			"to start over, use new IDs", x.Id, x.Overwrites)}
-	}
-	if len(x.Replaced) > 0 {
-		list = append(list, fmt.Sprintf("warning: a set, restore or removal has changed %s since step %s ran there, "+
-			"so its effect may be lost; to start over, use new IDs", someNamespaces(x, x.Replaced), x.Id))
-	}
-	return list
 }
 
 // farmPatience is the time for which messages wait for a cell that the client has not submitted.
@@ -200,15 +204,11 @@ func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
 
 // someNamespaces names the first namespaces at some positions of a step, and counts the others.
 func someNamespaces(x *api.Step, positions []uint32) string {
-	const named = 3
-	var names []string
-	for _, i := range positions[:min(len(positions), named)] {
-		names = append(names, x.Namespaces[i])
+	names := make([]string, len(positions))
+	for i, position := range positions {
+		names[i] = x.Namespaces[position]
 	}
-	if more := len(positions) - named; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
-	}
-	return strings.Join(names, ", ")
+	return rerun.Some(names)
 }
 
 // seal tells the farm if some cells will not come, because messages wait for them.
@@ -278,6 +278,8 @@ func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 			ErrConflict, wording.Existing("task", p.id, t.State), t.Namespace, wording.AnotherID)
 	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
+	case State(t.State) == Succeeded:
+		p.ranAt = t.Finished
 	}
 	return nil
 }

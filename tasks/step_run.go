@@ -68,6 +68,7 @@ type stepPart struct {
 	handover      atomic.Bool   // it has a submission, and neither startReader nor endSubmission was called
 	read          chan struct{} // closed when its reader has ended
 	mayBeLive     atomic.Bool   // a guess for hasLiveTask
+	ranAt         int64         // when an earlier call has run its task with success, or 0
 
 	// These fields need no lock. The submission uses them first, then the reader until it closes
 	// read, and then the goroutine that has called collect.

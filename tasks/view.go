@@ -139,6 +139,8 @@ func (v *View) push(ctx context.Context, key string, from reflect.Value, mode va
 	if err == nil && len(v.names) > 1 {
 		err = v.c.uploadValue(ctx, x, maxPlainPush)
 	}
+	ctx, tell := gatherSets(ctx, v.id, key)
+	defer tell()
 	return v.each(func(_ int, n *Namespace) error {
 		if err != nil {
 			return fmt.Errorf("set %s in %s: %w", key, n.name, err)

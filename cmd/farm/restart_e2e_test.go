@@ -41,10 +41,10 @@ func newRestartFarm(t *testing.T) restartFarm {
 	return restartFarm{loopFarm{t, dir}, nodes, client}
 }
 
-// passAMonth moves the clock, and waits until ordinary tasks have expired.
-func (f restartFarm) passAMonth() {
+// goToDay moves the clock at least a week ahead, and waits until ordinary tasks have expired.
+func (f restartFarm) goToDay(day int) {
 	f.want(0, "", "", "exec", "--id", "witness", "other", "1")
-	if err := os.WriteFile(filepath.Join(f.dir, "clock"), []byte("720h 720h"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(f.dir, "clock"), fmt.Appendf(nil, "%dh %[1]dh", 24*day), 0o600); err != nil {
 		f.Fatal(err)
 	}
 	await(f.T, "the expiry of tasks", func() bool {
@@ -138,7 +138,7 @@ func TestScriptStartsAgain(t *testing.T) {
 
 	s.commands[0] = regexp.MustCompile(`--id \S+`).ReplaceAllString(s.commands[0], "")
 	s.run(1)
-	f.want(4, "", "has put the variables of loop aheat back", "exec", "--id", "aheat", "--rounds", "10000", "arod{0..3}", "relax()")
+	f.want(4, "", "and repeat only the loop's command\nto begin again, give the loop a new ID\nto run a setup only once", "exec", "--id", "aheat", "--rounds", "10000", "arod{0..3}", "relax()")
 
 	f.setsOnce()
 	f.outlivesSIGTERM()
@@ -170,7 +170,7 @@ func (f restartFarm) setsOnce() {
 		f.want(0, "", "", loop(rounds)...)
 	}
 	f.want(0, "s0: 16\ns1: 27\n", "", "get", "s*", "n")
-	f.want(4, "", "another ID for another value", "set", "--id", "start", "s0", "n", "6")
+	f.want(4, "", "has already set n in s0 to another value; a new ID for this command alone repeats no round of loop s", "set", "--id", "start", "s0", "n", "6")
 	f.want(0, "", "", "set", "s1", "n", "0")
 	f.want(0, "", "n in s1 by task", loop("3")...)
 	f.want(0, `{"Shown":1}`, "lower-case", "exec", "s*", "struct{ Shown, hidden int }{1, 2}")
@@ -212,7 +212,7 @@ func (f restartFarm) restartAtOnceAndLater(interrupt func(prefix string, then fu
 		all = append(all, again)
 	})
 	interrupt("late", func(again restartCase) { all = append(all, again) })
-	f.passAMonth()
+	f.goToDay(30)
 	for _, again := range all {
 		again()
 	}

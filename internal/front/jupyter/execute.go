@@ -43,6 +43,8 @@ type run struct {
 	out  *output
 	io   *console.Streams // writes to out
 
+	setID string // for the sets of a magic with --id, see storeInTargets
+
 	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting for
 	// their outcome.
 	work, wait       context.Context

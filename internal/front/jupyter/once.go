@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 
+	"farm/internal/work/rerun"
 	"farm/tasks"
 )
 
@@ -19,14 +20,30 @@ import (
 
 func onceFlags(f *flag.FlagSet, o *magicOptions) { f.StringVar(&o.onceID, "id", "", "") }
 
-// storeOnce calls store, unless an earlier magic with the same --id has given the target that value.
-func (r *run) storeOnce(s step, target string, value []byte, store func() error) error {
-	id, name := s.options.onceID, s.args[0]
-	if id == "" {
-		return store()
+// storeInTargets calls store for each target, unless an earlier magic with the same --id has given the
+// target its value. It says in one line where the magic is skipped, and returns one error for all conflicts.
+func (r *run) storeInTargets(s step, targets []string, values [][]byte, store func(i int) error) error {
+	if s.options.onceID == "" {
+		return r.forEach(targets, store)
 	}
+	// The ID is new, because the seal decides whether the sets run. An earlier step can tell by it
+	// that they belong to a named setup, and do not take away its effect.
+	r.setID = tasks.NewID()
+	defer func() { r.setID = "" }()
+	sets := &rerun.Sets{ID: s.options.onceID, Variable: s.args[0]}
+	err := r.forEach(targets, func(i int) error {
+		return r.storeOnce(sets, targets[i], values[i], func() error { return store(i) })
+	})
+	if notice := sets.Notice(); notice != "" {
+		r.io.Message("%s", notice)
+	}
+	return errors.Join(err, sets.Conflict(tasks.ErrConflict))
+}
+
+// storeOnce calls store unless the target has a seal, and reports a skip or a conflict to sets.
+func (r *run) storeOnce(sets *rerun.Sets, target string, value []byte, store func() error) error {
 	seal := tasks.Task{
-		ID:        fmt.Sprintf("set-%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", id, target, name))),
+		ID:        fmt.Sprintf("set-%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", sets.ID, target, sets.Variable))),
 		Namespace: target,
 		Source:    fmt.Sprintf(`"%x"`, sha256.Sum256(value)),
 	}
@@ -41,8 +58,15 @@ func (r *run) storeOnce(s step, target string, value []byte, store func() error)
 		return err
 	}
 	_, err = r.conn.Run(r.wait, seal)
-	if errors.Is(err, tasks.ErrConflict) {
-		return fmt.Errorf("%w: %s has got another value under the ID %s: use another ID for another value", tasks.ErrConflict, name, id)
+	switch conflict, hasLoops := errors.AsType[*rerun.ConflictError](err); {
+	case hasLoops:
+		sets.Refuse(target, conflict.Loops)
+	case errors.Is(err, tasks.ErrConflict):
+		sets.Refuse(target, nil)
+	case err != nil:
+		return err
+	case earlier != nil:
+		sets.Skip(target, earlier.Submitted)
 	}
-	return err
+	return nil
 }

@@ -98,9 +98,7 @@ func (r *run) scatter(s step) error {
 	if err := r.prepareTargets(s, targets, choice, scope, parts, scope.source(element)); err != nil {
 		return err
 	}
-	err = r.forEach(targets, func(i int) error {
-		return r.storeOnce(s, targets[i], parts[i], func() error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) })
-	})
+	err = r.storeInTargets(s, targets, parts, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) })
 	if err != nil {
 		return err
 	}

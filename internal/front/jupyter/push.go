@@ -25,12 +25,11 @@ func (r *run) push(s step) error {
 	if err != nil {
 		return err
 	}
-	if err := r.prepareTargets(s, targets, choice, from, slices.Repeat([][]byte{part}, len(targets)), typ); err != nil {
+	parts := slices.Repeat([][]byte{part}, len(targets))
+	if err := r.prepareTargets(s, targets, choice, from, parts, typ); err != nil {
 		return err
 	}
-	return r.forEach(targets, func(i int) error {
-		return r.storeOnce(s, targets[i], part, func() error { return r.storeWrapped(targets[i], name, typ, part) })
-	})
+	return r.storeInTargets(s, targets, parts, func(i int) error { return r.storeWrapped(targets[i], name, typ, part) })
 }
 
 // pull runs %pull.

@@ -109,7 +109,7 @@ func (r *run) parallel(s step) error {
 		}
 		options.Prepare, options.Rounds, options.Watch = nil, o.rounds, r.watchLoop(bar, &news)
 		options.Detach, options.Cancel = o.detach, !o.detach
-	} else if err := r.warnOfLoop(targets); err != nil {
+	} else if err := r.warnOfLoop(o.id, targets); err != nil {
 		return err
 	}
 	report, err := group.Step(r.io.WithRemarks(r.work), task, options)
@@ -226,8 +226,8 @@ func (r *run) warnOfMessages(targets []string) error {
 }
 
 // warnOfLoop warns before a step runs among the tasks of a loop.
-func (r *run) warnOfLoop(targets []string) error {
-	warning, err := view.LoopWarning(r.work, r.conn, targets)
+func (r *run) warnOfLoop(id string, targets []string) error {
+	warning, err := view.LoopWarning(r.work, r.conn, id, targets)
 	if warning != "" {
 		r.io.Message("%s", warning)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -82,7 +83,13 @@ func TestNotebookStartsAgain(t *testing.T) {
 	f.interruptAt(t, "again", loopCell, syscall.SIGINT)
 	f.runFromTheTop(t, "again")
 	c := open(t)
-	c.fails("rate := 4\n%push --id setup rate again-{0..1}", "another ID for another value")
+	c.fails("rate := 4\n%push --id setup rate again-{0..1}", "has already set rate in again-0, again-1 to another value; a new ID for this command alone repeats no round of loop again")
+	for _, said := range []string{"", "the ID once has already set rate in declared-0, declared-1 on"} {
+		if shown := c.run("%%px --id declared declared-{0..1}\nvar rate int").text(); strings.Contains(shown, "warning") {
+			t.Errorf("a declaration before a named %%push is alarmed: %s", shown)
+		}
+		c.run("%push --id once rate declared-{0..1}", said)
+	}
 	c.run("%%px again-0\nxs[0] = 7")
 	c.run("%%px --rounds 41 --id again again-{0..1}\nxs[0] += rate", "xs in again-0 by task")
 }

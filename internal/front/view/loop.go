@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/internal/taskopts"
+	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -111,8 +112,9 @@ func LoopSummary(l *tasks.Loop) string {
 }
 
 // LoopWarning returns one line for a user who runs other code in the namespaces of a running or
-// failed loop, or "". Like MessageWarning, it fails only if the farm does not answer.
-func LoopWarning(ctx context.Context, c *tasks.Client, names []string) (string, error) {
+// failed loop, or "". Like MessageWarning, it fails only if the farm does not answer. id is the ID of that
+// code, or empty: the setup of a script that returns to its loop is skipped, and needs no warning.
+func LoopWarning(ctx context.Context, c *tasks.Client, id string, names []string) (string, error) {
 	loops, err := c.Loops(ctx)
 	if errors.Is(err, tasks.ErrUnavailable) {
 		return "", err
@@ -124,10 +126,28 @@ func LoopWarning(ctx context.Context, c *tasks.Client, names []string) (string, 
 	}
 	for _, l := range loops {
 		if l.State != tasks.Cancelled && slices.ContainsFunc(l.Namespaces, isNamed) {
+			if hasRun(ctx, c, id, len(names)) {
+				return "", nil
+			}
 			return otherCodeWarning(l), nil
 		}
 	}
 	return "", nil
+}
+
+// hasRun reports whether a single task has succeeded, or the first and the last part of a step.
+func hasRun(ctx context.Context, c *tasks.Client, id string, parts int) bool {
+	if id == "" || group.IsGenerated(id) {
+		return false
+	}
+	hasSucceeded := func(task string) bool {
+		i, err := c.Get(ctx, task)
+		return err == nil && i.State == tasks.Succeeded
+	}
+	if parts == 1 && hasSucceeded(id) {
+		return true
+	}
+	return hasSucceeded(group.TaskID(id, 0)) && hasSucceeded(group.TaskID(id, parts-1))
 }
 
 // otherCodeWarning returns the text of LoopWarning.

@@ -31,6 +31,13 @@ func IsGenerated(task string) bool {
 	return strings.Trim(task[:length], IDAlphabet) == "" && (suffix == "" || isNumber)
 }
 
+// LacksName reports whether a task, or the client's task from which it descends, has a generated ID.
+// A script runs such work again at each start. The scheduler uses it, so a change needs a feature level.
+func LacksName(task string) bool {
+	root, _, _ := strings.Cut(task, "/")
+	return IsGenerated(root)
+}
+
 // TaskID returns the ID of a step's task for a position in its group. The scheduler uses it, so a
 // change needs a feature level.
 func TaskID(step string, position int) string {

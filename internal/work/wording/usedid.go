@@ -1,6 +1,10 @@
 package wording
 
-import "fmt"
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
 
 // Somebody who repeats a payment can get a conflict because a new build encodes the same arguments
 // differently. Bare advice to use another ID would then charge the customer twice. So each such
@@ -22,4 +26,25 @@ func Existing(noun, id, state string) string {
 		verb = "was"
 	}
 	return fmt.Sprintf("%s %s exists and %s %s", noun, id, verb, state)
+}
+
+// OtherChange follows Existing in the conflict of a set whose request has already set another value.
+const OtherChange = ", but with another change for the same request"
+
+// IsOtherChange reports whether an error is that conflict.
+func IsOtherChange(err error) bool { return err != nil && strings.Contains(err.Error(), OtherChange) }
+
+var otherLoop = regexp.MustCompile(`loop \S+ (exists with other (code|namespaces)|has reached round)`)
+
+// IsOtherLoop reports whether an error is the conflict of a command with the loop that has its ID.
+func IsOtherLoop(err error) bool { return err != nil && otherLoop.MatchString(err.Error()) }
+
+var overwriter = regexp.MustCompile(` by task ([^ ,]+)`)
+
+// Overwriters returns the tasks in api.Step.Overwrites. Nodes of release 0.10 name them only there.
+func Overwriters(overwrites string) (tasks []string) {
+	for _, match := range overwriter.FindAllStringSubmatch(overwrites, -1) {
+		tasks = append(tasks, match[1])
+	}
+	return tasks
 }

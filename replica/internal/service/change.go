@@ -55,8 +55,8 @@ func (x *change) start() {
 		return
 	}
 	if other := x.otherContent(); other != "" {
-		x.c.Fail(api.Code_CONFLICT, "%s, but with another change for the same request: "+
-			"use a new key only for a new change, because the same change would then be made twice", other)
+		x.c.Fail(api.Code_CONFLICT, "%s%s: use a new key only for a new change, because the same change would then be made twice",
+			other, wording.OtherChange)
 		return
 	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes

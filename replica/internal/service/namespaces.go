@@ -83,7 +83,10 @@ func (n *Service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Names
 
 func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
 	var history *api.History
-	n.store.FSM.View(func(s *scheduler.State) { history = historyView(s, q.Namespace) })
+	n.store.FSM.View(func(s *scheduler.State) {
+		history = historyView(s, q.Namespace)
+		history.Loops = s.LoopsIn(q.Namespace, s.Token(c.By))
+	})
 	if len(history.GetVersions()) == 0 {
 		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
 		return

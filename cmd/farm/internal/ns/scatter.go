@@ -3,6 +3,8 @@ package ns
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,6 +13,8 @@ import (
 	"farm/internal/front/datafile"
 	"farm/internal/front/view"
 	"farm/internal/tables/records"
+	"farm/internal/work/rerun"
+	"farm/tasks"
 )
 
 // maxScatter is the largest number of bytes that "farm scatter" reads.
@@ -50,12 +54,27 @@ func (a *actions) runScatter(ctx context.Context, conn *connect.Connection, sele
 	if err != nil {
 		return err
 	}
-	if err := v.WithID(id).ScatterJSON(ctx, key, values); err != nil {
-		return cmdline.ReportViewError(a.io, err)
+	sets := &rerun.Sets{ID: id, Variable: key}
+	err = v.WithID(id).ScatterJSON(sets.Gather(ctx), key, values)
+	if err := a.endSets(sets, cmdline.ReportViewError(a.io, withoutRefused(err, sets))); err != nil {
+		return err
 	}
 	if asJSON {
 		return a.io.PrintJSON(view.ScatterJSON{Key: key, Elements: len(values), Namespaces: v.Names()})
 	}
 	a.io.Message("%d elements in %d namespaces", len(values), len(v.Names()))
 	return nil
+}
+
+// withoutRefused returns the error of a view without the conflicts that endSets reports, or nil if nothing is left.
+func withoutRefused(err error, sets *rerun.Sets) error {
+	all, isOfView := errors.AsType[*tasks.ViewError](err)
+	if !isOfView {
+		return err
+	}
+	all.Failed = slices.DeleteFunc(all.Failed, func(e *tasks.NamespaceError) bool { return sets.Refuses(e.Namespace) })
+	if len(all.Failed) == 0 {
+		return nil
+	}
+	return all
 }

@@ -16,6 +16,8 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/front/datafile"
 	"farm/internal/tables/records"
+	"farm/internal/work/rerun"
+	"farm/tasks"
 )
 
 func (a *actions) setCommand() *cli.Command {
@@ -102,10 +104,31 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 
 // runSet sets a variable in all namespaces of a selection.
 func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value) error {
-	return a.forEachNamespace(ctx, conn, selection, func(ctx context.Context, ns string) error {
+	sets := &rerun.Sets{ID: id, Variable: key}
+	err := a.forEachNamespace(sets.Gather(ctx), conn, selection, func(ctx context.Context, ns string) error {
+		set := conn.Namespace(ns).WithID(id).SetJSON
 		if v.Strict {
-			return conn.Namespace(ns).WithID(id).SetJSONStrict(ctx, key, v.JSON)
+			set = conn.Namespace(ns).WithID(id).SetJSONStrict
 		}
-		return conn.Namespace(ns).WithID(id).SetJSON(ctx, key, v.JSON)
+		if err := set(ctx, key, v.JSON); !sets.Refuses(ns) {
+			return err
+		}
+		return nil // endSets reports all conflicts together
 	})
+	return a.endSets(sets, err)
+}
+
+// endSets tells the user where a named set was skipped or refused. err has the other failures.
+func (a *actions) endSets(sets *rerun.Sets, err error) error {
+	if notice := sets.Notice(); notice != "" {
+		a.io.Message("%s", notice)
+	}
+	conflict := sets.Conflict(tasks.ErrConflict)
+	if err == nil {
+		return conflict
+	}
+	if conflict != nil {
+		a.io.Message("%v", conflict)
+	}
+	return err
 }

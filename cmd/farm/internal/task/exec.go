@@ -102,11 +102,10 @@ func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src wor
 			}
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}
-		if err := a.warnOfLoop(ctx, conn, t.Namespace); err != nil {
+		if err := a.warnOfLoop(ctx, conn, t.ID, t.Namespace); err != nil {
 			return err
 		}
 	}
-	a.tellKeptOptions(ctx, conn, &t)
 	if o.detach {
 		return a.runDetached(ctx, conn, t, o.json)
 	}

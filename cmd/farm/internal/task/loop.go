@@ -28,9 +28,9 @@ func (o *stepOptions) setStoreEvery(text string) (err error) {
 	return err
 }
 
-// warnOfLoop warns before other work runs among the tasks of a loop.
-func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, names ...string) error {
-	warning, err := view.LoopWarning(ctx, conn.Client, names)
+// warnOfLoop warns before other work with an ID, which can be empty, runs among the tasks of a loop.
+func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, id string, names ...string) error {
+	warning, err := view.LoopWarning(ctx, conn.Client, id, names)
 	if warning != "" {
 		a.io.Message("%s", warning)
 	}

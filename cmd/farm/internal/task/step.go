@@ -140,7 +140,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if o.rounds > 0 {
 		return out.runLoop(ctx, group, resumed, t)
 	}
-	if err := a.warnOfLoop(ctx, conn, group.Names()...); err != nil {
+	if err := a.warnOfLoop(ctx, conn, t.ID, group.Names()...); err != nil {
 		return err
 	}
 

@@ -35,11 +35,12 @@ type stepOutput struct {
 	// lastCells is nil in a plain step. In a loop, it receives the facts about the files of successful cells.
 	lastCells map[string]*tasks.Info
 
-	typos     errgroup.Group
-	failed    []error
-	hasWarned bool     // see warnOfHiddenFields
-	lastShown string   // identifies the newest error that was shown
-	repeated  []string // further namespaces with that error
+	typos       errgroup.Group
+	failed      []error
+	hasWarned   bool     // see warnOfHiddenFields
+	hasConflict bool     // the conflict of the step's ID was shown
+	lastShown   string   // identifies the newest error that was shown
+	repeated    []string // further namespaces with that error
 }
 
 // add shows the result of a namespace.
@@ -59,6 +60,12 @@ func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err e
 	s.failed = append(s.failed, err)
 	if s.alone || ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
 		return
+	}
+	if info == nil && view.IsIDConflict(err) {
+		if s.hasConflict { // the outcome of the step lists the other namespaces
+			return
+		}
+		s.hasConflict = true
 	}
 	reason := err
 	if inner := errors.Unwrap(err); info == nil && inner != nil { // without the ID of the task

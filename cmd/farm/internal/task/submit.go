@@ -17,6 +17,7 @@ import (
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/awaited"
+	"farm/internal/work/group"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/tasks"
@@ -176,7 +177,6 @@ func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, sr
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}
 	}
-	a.tellKeptOptions(ctx, conn, t)
 	if o.detach {
 		return a.runDetached(ctx, conn, *t, o.json)
 	}
@@ -237,9 +237,21 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())
 }
 
-// submitTask submits a task. If the submission waits for room in the queue, it tells the
-// user.
+// submitTask submits a task, and tells the user if its chosen ID has run before.
 func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
+	var earlier *tasks.Info
+	if !group.IsGenerated(t.ID) {
+		earlier = a.tellKeptOptions(ctx, conn, &t)
+	}
+	h, err := a.sendTask(ctx, conn, t)
+	if err == nil {
+		a.tellIfSkipped(h, earlier)
+	}
+	return h, err
+}
+
+// sendTask is submitTask without the words about its ID. It tells the user if the submission waits for room in the queue.
+func (a *actions) sendTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
 	if t.WaitForRoom {
 		defer callIfSlow(ctx, a.io, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
 	}

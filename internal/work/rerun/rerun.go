@@ -1,0 +1,58 @@
+// Package rerun has the words for a script that starts again, which the library, the command and the
+// notebook share. farm cannot know whether an old ID is meant to continue or to begin anew. So these
+// lines state what it has skipped and what differs, once for each command.
+package rerun
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// StartOver is the remedy for a script whose earlier run is in the way. A new ID for only some of its
+// commands would mix both runs.
+const StartOver = "to start over, use new IDs for all commands of the script"
+
+// Date returns a time as the lines of this package show it.
+func Date(t time.Time) string { return t.Local().Format("2006-01-02 15:04 MST") }
+
+// Some names the first elements of a list, and counts the others.
+func Some(names []string) string {
+	const named = 3
+	if more := len(names) - named; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:named], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// SkippedTask returns the notice for a task that had already succeeded.
+func SkippedTask(id string, at time.Time) string {
+	return fmt.Sprintf("task %s has already run on %s, and is skipped", id, Date(at))
+}
+
+// SkippedStep returns the notice for a step that had already succeeded in some namespaces.
+func SkippedStep(id string, namespaces []string, at time.Time) string {
+	return fmt.Sprintf("step %s has already run in %s on %s, and is skipped there", id, Some(namespaces), Date(at))
+}
+
+// AfterLoops returns the advice for the conflict of an ID in namespaces in which loops have run.
+func AfterLoops(loops []string) string {
+	which, those := "loop "+Some(loops), "that loop"
+	if len(loops) > 1 {
+		which, those = "the loops "+Some(loops), "these loops"
+	}
+	return fmt.Sprintf("a new ID for this command alone repeats no round of %s: "+
+		"to start over, use new IDs for %s too, and for all other commands of the script", which, those)
+}
+
+// ConflictError is the conflict of an ID in a namespace in which loops have run.
+type ConflictError struct {
+	Err   error
+	Loops []string
+}
+
+// Error returns the conflict, and the advice on a second line.
+func (e *ConflictError) Error() string { return e.Err.Error() + "\n" + AfterLoops(e.Loops) }
+
+// Unwrap returns the conflict.
+func (e *ConflictError) Unwrap() error { return e.Err }
