@@ -37,6 +37,7 @@ var needed = map[string][]string{
 	"package leases passes on why drafts do not fit into a worker":          {"scheduler.Complete.Shortage"},
 	"a drain, a stopping node and --idle-exit wait for the store of a loop": {"scheduler.State.UnstoredDrafts", "worker.Stats.HasDrafts"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
+	"the leader says whether the key of a failed task has succeeded since":  {"scheduler.State.KeyHasSucceeded"},
 	"the leader tells a script that starts again about its loops": {
 		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
 	},

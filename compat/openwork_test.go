@@ -73,6 +73,10 @@ var worksOfLevel11 = []changedWork{
 		across: "3 skips, alarm: false, names the rate: true, refuses: true",
 		after:  "3 skips, alarm: false, names the rate: true, refuses: false",
 	},
+	{
+		what: "the cautions of a message that a later one has overtaken", begin: beginFailedMessage, finish: finishFailedMessage,
+		before: "[]", across: "[]", after: "[overtaken]",
+	},
 }
 
 // Nodes of the last release and of this version follow the old rules alike, whichever leads. The new

@@ -30,7 +30,7 @@ func templateOf(page string) (*template.Template, error) {
 	t, err := template.New(page).Funcs(template.FuncMap{
 		"address": address, "ago": ago, "bytes": byteSize, "button": newButton, "count": count, "duration": duration, "join": strings.Join,
 		"labels": labelTexts, "line": firstLine, "failure": failureLine, "options": optionLines, "sentence": sentence, "last": last, "plural": plural, "sections": sections, "since": time.Since, "stamp": stamp, "version": staticVersion,
-		"cpus": cpuCount, "processorTime": processorTime, "usage": usageText, "settings": settingLines, "caution": caution.Text, "remedy": newRemedy,
+		"cpus": cpuCount, "processorTime": processorTime, "usage": usageText, "settings": settingLines, "caution": cautionText, "remedy": newRemedy,
 	}).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/jobworkers.html", "templates/"+page+".html")
 	if err == nil {
 		templates.Store(page, t)
@@ -97,3 +97,8 @@ func newButton(label, action string, question ...string) button {
 
 // ID returns the ID of the element with the question.
 func (b button) ID() string { return fmt.Sprintf("ask-%.6x", sha256.Sum256([]byte(b.Label+b.Action))) }
+
+// cautionText explains a caution. refusal and keySince are the fields of a task, or empty.
+func cautionText(code, refusal, keySince string) string {
+	return caution.Text(code, caution.Details{Refusal: refusal, KeySince: keySince})
+}

@@ -88,6 +88,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		_, err := decodeMarks(b)
 		return err
 	})
+	each(sequelPrefix, func(_ string, b []byte) error {
+		_, err := decodeSequel(b)
+		return err
+	})
 	s.retention.check(each)
 	var bytes uint64
 	each(holdPrefix, func(key string, b []byte) error {

@@ -75,7 +75,7 @@ type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
 	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{},
-		&markWatch{loops: map[string]*watchedLoop{}}}
+		&markWatch{loops: map[string]*watchedLoop{}}, newCautionWatch()}
 }
 
 type faultKind string

@@ -19,6 +19,7 @@ import (
 //	services, access, operation
 //	stretches                  loops that store now and then, with their promises
 //	marks                      what a loop tells a script that starts again
+//	cautions                   the facts that follow the failure of a task
 //	ends                       workers that leave or join during such loops
 //	queries, damage            two larger actions: all questions, and commands with a wrong byte
 //	options                    what a submission can ask for

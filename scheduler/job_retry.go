@@ -419,7 +419,7 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 			n.Options.Deadline = max(n.Options.Deadline+s.pending.redating.by, 1)
 		}
 		n.recordEndStates(s.tasks)
-		n.renewDeadline(s.Clock)
+		n.renewDeadline(s.moment())
 	}
 	return n
 }

@@ -432,6 +432,8 @@ const (
 	// recordedSetups is the level from which the mark of a loop has its setup, and the changes of the
 	// variables that it only reads. See steps_setups.go and steps_changes.go.
 	recordedSetups = 11
+	// recordedSequels is the level from which the farm records what follows the failure of a task. See task_sequels.go.
+	recordedSequels = 11
 )
 
 // RaiseLevel raises the feature level.

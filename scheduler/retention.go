@@ -82,7 +82,8 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
 	hasTie := t.Source().Tied() || t.Source() == source.Request
-	if t.hasValues() || t.hasFurtherRecords() || t.failureKeys() != nil || hasTie {
+	isInOtherRecords := t.failureKeys() != nil || t.sequels().watched != 0
+	if t.hasValues() || t.hasFurtherRecords() || isInOtherRecords || hasTie {
 		kind = listedLarge
 	}
 	if t.parked() {
@@ -343,6 +344,7 @@ func (r *retentionStore) deleteFinished(t *TaskRecord) {
 	r.observer.Removed(t.ID, t.Finished)
 	r.blobs.chunks.unpin(t.LargeResult)
 	reusableTasks{r.rec}.remove(t)
+	sequelList{r.rec}.unwatch(t)
 	for _, key := range t.failureKeys() {
 		r.rec.Delete(key)
 	}
@@ -352,8 +354,10 @@ func (r *retentionStore) deleteFinished(t *TaskRecord) {
 // removeRetained removes a finished task before its retention period ends.
 func (r *retentionStore) removeRetained(t *TaskRecord) {
 	if k := r.kept.byID[t.ID]; k != nil {
+		followed := sequelList{r.rec}.of(t)
 		r.kept.remove(k)
-		r.removeFinished(t.ID)
+		r.removeFinished(t.ID) // it reads its own copy of the task, but the caller can revive t
+		t.endWatch(followed)
 		return
 	}
 	r.parked.add(t, -1)

@@ -320,10 +320,16 @@ func (t *TaskRecord) isSpentMessage() bool {
 // other tasks, so they stay only while another task needs their result.
 func (s *State) storeFinished(t *TaskRecord) {
 	isSpent := t.isSpentMessage() && s.dependencies.count[t.ID] == 0 && t.Options.tie == nil
+	if t.State == Succeeded {
+		sequelList{s.rec}.noteSuccess(t, s.Level)
+	}
 	if t.isVoid() || isSpent {
 		s.blobs.chunks.unpin(t.LargeResult)
 		s.retention.releaseFinished(t, s.moment())
 		return
+	}
+	if t.State != Succeeded && s.Level >= recordedSequels {
+		sequelList{s.rec}.watch(t, s.namespaces.getOrEmpty(t.Namespace))
 	}
 	rec := s.encoder.record(t)
 	s.rec.Put("t/"+t.ID, rec)

@@ -53,6 +53,7 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 func (s *State) clearNamespace(n *NamespaceRecord, by *TaskRecord) {
 	if n.Exists() {
 		s.followLoopsOnRemoval(n, by)
+		sequelList{s.rec}.noteRemoval(n.Name, s.moment())
 		s.blocked.markChanged(n.Name)
 	}
 	removed := Effect{Kind: NamespaceRemoved, Namespace: n.Name}

@@ -7,13 +7,15 @@ import (
 
 // farm knows the history of a task, but not whether its work is still wanted. So it advises no
 // retry, and shows the facts that speak against one. They depend on the time and on other records,
-// so they are derived for each read, and no rule of the state machine depends on them.
+// so they are derived for each read, and no rule of the state machine depends on them. task_sequels.go
+// keeps the events that they need.
 
 // Cautions returns the codes of package caution for a failed or cancelled task, and the reason why a
 // retry would be refused, or "". now is the log time, which can be later than the last entry.
 func (s *State) Cautions(t *TaskRecord, now int64) (codes []string, refusal string) {
 	now = max(now, s.Clock)
 	refusal = s.refusalOfRetry(t)
+	followed := sequelList{s.rec}.of(t)
 	add := func(code string, applies bool) {
 		if applies {
 			codes = append(codes, code)
@@ -22,9 +24,10 @@ func (s *State) Cautions(t *TaskRecord, now int64) (codes []string, refusal stri
 	add(caution.Seen, t.mayBeSeen())
 	add(caution.Unique, t.Options.unique() != nil)
 	add(caution.Early, t.Attempt == 0 && t.NotBefore > now && t.startOfRetry(s.moment()) == 0)
-	add(caution.Late, t.Deadline() > 0 && t.Deadline() <= now)
+	add(caution.Late, followed&deadlineRemoval != 0 || t.Deadline() > 0 && t.Deadline() <= now)
 	add(caution.Once, t.lossLimit() == 1 || t.failure().kind == source.Interrupted)
-	add(caution.NoNamespace, s.namespaces.retryCreatesNamespace(t))
+	add(caution.NoNamespace, followed&namespaceRemoval != 0 || s.namespaces.retryCreatesNamespace(t))
+	add(caution.Overtaken, followed&laterMessage != 0)
 	add(caution.Refused, refusal != "")
 	return codes, refusal
 }

@@ -49,10 +49,14 @@ func (t *TaskRecord) setDeadline(now int64) {
 
 // renewDeadline is setDeadline for a task that becomes live again. It removes an absolute
 // deadline that has passed.
-func (t *TaskRecord) renewDeadline(now int64) {
-	t.setDeadline(now)
-	if t.Deadline() > 0 && t.Deadline() <= now {
-		t.Options.Deadline = 0
+func (t *TaskRecord) renewDeadline(at moment) {
+	t.setDeadline(at.now)
+	if t.Deadline() <= 0 || t.Deadline() > at.now {
+		return
+	}
+	t.Options.Deadline = 0
+	if at.level >= recordedSequels {
+		t.keepSequels(deadlineRemoval)
 	}
 }
 

@@ -142,6 +142,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	s.linkToStep(t, c, parent)
 	if parent != nil {
 		s.latecomers.recordRoute(t, parent)
+		t.recordSender(parent, s.Level)
 	}
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)

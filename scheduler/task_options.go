@@ -81,6 +81,7 @@ const (
 	optStep        = 205
 	optUnordered   = 206
 	optSending     = 207
+	optSequels     = 208
 	optDuplicates  = 210
 	optPlace       = 220
 	optNamesake    = 221

@@ -113,7 +113,7 @@ func (s *State) revive(t *TaskRecord, retryID string) {
 		s.blobs.files.release(t.Options.files, 0)
 		t.Options.files = nil
 	}
-	t.renewDeadline(s.Clock)
+	t.renewDeadline(s.moment())
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}

@@ -32,6 +32,7 @@ type runState struct {
 	step           *stepLink       // see steps_tasks.go
 	place          *keptPlace      // see job_place.go
 	sending        *sending        // see task_sending.go
+	sequels        *sequels        // see task_sequels.go
 	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
 	confined       *confinement    // see access_confinement.go
 	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
@@ -62,6 +63,9 @@ func (o *runState) writeOfMessage(w *optionWriter) {
 	}
 	if o.sending != nil {
 		w.put(optSending, o.sending.append(w.scratch[:0]))
+	}
+	if o.sequels != nil {
+		w.put(optSequels, o.sequels.append(w.scratch[:0]))
 	}
 }
 
@@ -121,6 +125,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.place = readKeptPlace(r)
 	case optSending:
 		o.sending = readSending(r)
+	case optSequels:
+		o.sequels = readSequels(r)
 	case optNamesake:
 		o.namesake = true
 	case optTie:
@@ -139,7 +145,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 
 // none reports whether the record needs no field. Those that it omits occur only beside an option.
 func (o *runState) none() bool {
-	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil
+	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil || o.sequels != nil
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil

@@ -65,7 +65,7 @@ func remarkOnCautions(ctx context.Context, before *api.Task) {
 			start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
 			remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", before.Id, start))
 		default:
-			remark.Tell(ctx, fmt.Sprintf("task %s runs again, although %s", before.Id, caution.Text(code, "")))
+			remark.Tell(ctx, fmt.Sprintf("task %s runs again, although %s", before.Id, caution.Text(code, caution.Details{KeySince: before.GetCautions().GetKeySince()})))
 		}
 	}
 }

@@ -383,11 +383,14 @@ type Info struct {
 	// then do what the client takes for refused.
 	Heard bool
 	// Cautions has the codes of the facts that speak against the retry of a failed or cancelled task: seen,
-	// unique, early, late, once, no-namespace or refused. Later versions can add codes. Get, List and Search
+	// unique, early, late, once, no-namespace, overtaken, no-retry or refused. Later versions can add codes. Get, List and Search
 	// set it, unless the leader runs release 0.9 or an earlier one.
 	Cautions []string
 	// RetryRefusal is the reason for the caution "refused".
 	RetryRefusal string
+	// KeySince belongs to the caution "unique". It tells people whether a task with the same key has succeeded since the
+	// failure, and is empty for a failure below feature level 11.
+	KeySince string `json:",omitempty"`
 	// Duplicate reports that Client.Run or RunAsync has created no task, because this one held the unique key.
 	Duplicate bool
 	// DuplicateSubtasks has the submissions of this task that created no task because of their unique key. It maps the
@@ -455,6 +458,7 @@ func newInfo(t *api.Task) *Info {
 	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
 	i.Source, i.Heard = t.GetSource(), t.GetHeard()
 	i.Cautions, i.RetryRefusal = t.GetCautions().GetCodes(), t.GetCautions().GetRefusal()
+	i.KeySince = t.GetCautions().GetKeySince()
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/work/caution"
 	"farm/scheduler"
 )
 
@@ -59,6 +60,32 @@ func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	return standsAlone && !k.call.orphaned && o.isServed(k)
 }
 
+// hasSequel reports whether the model has a reason for each caution that depends on what has followed
+// a failure. The generated histories of package scheduler check that none of these is missing.
+func (o *operator) hasSequel(k *expectedTask, codes []string) bool {
+	isUnfounded := func(code string) bool {
+		switch code {
+		case caution.Late:
+			return k.retries == 0
+		case caution.NoNamespace:
+			return k.retries == 0 && o.namespaces[k.namespace].createdAfter < k.number
+		case caution.Overtaken:
+			return !o.hasSucceededMessage(k.call.sender, k.namespace)
+		}
+		return true
+	}
+	return !slices.ContainsFunc(codes, isUnfounded)
+}
+
+func (o *operator) hasSucceededMessage(sender, receiver string) bool {
+	for _, k := range o.tasks {
+		if k.call != nil && k.call.sender == sender && k.namespace == receiver && k.final == scheduler.Succeeded {
+			return true
+		}
+	}
+	return false
+}
+
 // checkCautions checks that each harmful retry has a caution, and that no harmless message has one.
 func (o *operator) checkCautions() {
 	with, without := o.failedTasks()
@@ -68,7 +95,7 @@ func (o *operator) checkCautions() {
 		}
 	}
 	for _, t := range with {
-		if k := o.tasks[t.Id]; o.isOrdinaryMessage(k) && o.harmOfRetry(k) == "" {
+		if k := o.tasks[t.Id]; o.isOrdinaryMessage(k) && o.harmOfRetry(k) == "" && !o.hasSequel(k, t.Cautions.Codes) {
 			o.w.fail("caution", "the ordinary message %s has the cautions %v", k.id, t.Cautions)
 		}
 	}

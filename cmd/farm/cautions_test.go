@@ -31,3 +31,23 @@ func TestRetryWithoutCautions(t *testing.T) {
 	}
 	run("task retry --all").has(t, 0, "retried 2 tasks with cautions", "1 seen:", "1 unique:", "1 once:")
 }
+
+func TestCautionsTellWhatHasHappened(t *testing.T) {
+	run := commandsWithHandlers(t)
+	wantShown := func(id string, lines ...string) {
+		t.Helper()
+		for _, line := range lines {
+			if shown := run("task show " + id).out; !strings.Contains(shown, line+"\n") {
+				t.Errorf("task %s lacks the line %q:\n%s", id, line, shown)
+			}
+		}
+	}
+	run("submit --id refund --detach --retries 5 --handler refund --json-input 250").has(t, 0)
+	run("submit --id keyed --detach --unique pay --handler fail").has(t, 0)
+	run("submit --after refund --after keyed --after-finished --handler pass").has(t, 0)
+	wantShown("refund", "input      250", "caution    no-retry: its handler has failed through tasks.DoNotRetry")
+	wantShown("keyed", "again; no task with that key has succeeded since")
+	run("submit --unique pay --handler pass").has(t, 0)
+	wantShown("keyed", "again; a task with that key has succeeded since")
+	run("task retry --all --without-cautions").has(t, 0, "left out 2 tasks with cautions", "1 no-retry:")
+}

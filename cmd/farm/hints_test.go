@@ -36,7 +36,8 @@ func TestSubmitExplainsBareDeclarations(t *testing.T) {
 func commandsWithHandlers(t *testing.T) func(line string) commandResult {
 	farm, mux := taskstest.New(t), tasks.NewMux()
 	tasks.HandleFunc(mux, "pass", func(context.Context, struct{}) error { return nil })
-	tasks.HandleFunc(mux, "fail", func(context.Context, struct{}) error { return tasks.DoNotRetry(errors.New("declined")) })
+	tasks.HandleFunc(mux, "fail", func(context.Context, struct{}) error { return errors.New("declined") })
+	tasks.HandleFunc(mux, "refund", func(context.Context, int) error { return tasks.DoNotRetry(errors.New("it may have been paid")) })
 	farm.Serve(mux, tasks.WorkerOptions{})
 	return func(line string) commandResult {
 		return farmCommand(t.Context(), t, &fakeFarm{addr: farm.Addr()}, "", strings.Fields(line)...)

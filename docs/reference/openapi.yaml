@@ -698,8 +698,9 @@ components:
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
         keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
-        cautions: {type: array, items: {type: string}, description: "in task list and task show, facts that speak against a retry: seen, unique, early, late, once, no-namespace, refused"}
+        cautions: {type: array, items: {type: string}, description: "in task list and task show, facts that speak against a retry: seen, unique, early, late, once, no-namespace, overtaken, no-retry, refused"}
         retry_refusal: {type: string, description: "reason for the caution refused"}
+        key_since: {type: string, description: "with the caution unique, says whether a task with its key has succeeded since"}
         method: {type: string, description: "method that it calls, such as Account.Deposit"}
         deployment_version: {type: integer, format: int64, description: "version of the deployment in its current or last attempt"}
         checkpoint_bytes: {type: integer, format: int64, description: "size of its checkpoint, or of those of all its inputs; only in task show"}

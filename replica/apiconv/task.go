@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
 	"farm/internal/wire/bulk"
+	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
 	"farm/internal/work/wording"
@@ -66,18 +67,40 @@ func Cautions(s *scheduler.State, t *scheduler.TaskRecord, now int64) *api.Cauti
 		return nil
 	}
 	codes, refusal := s.Cautions(t, now)
-	return &api.Cautions{Codes: codes, Refusal: strings.ToValidUTF8(refusal, "")}
+	c := &api.Cautions{Codes: codes, Refusal: strings.ToValidUTF8(refusal, "")}
+	if forbidsRetry(t) {
+		c.Codes = append(c.Codes, caution.NoRetry)
+	}
+	if hasSucceeded, isKnown := s.KeyHasSucceeded(t); isKnown {
+		c.KeySince = caution.KeySince(hasSucceeded)
+	}
+	return c
 }
 
-// Outcome returns the stored form of a report's outcome. A batch gets its duration, if there is space,
-// because a map chooses the size of its next batches by it.
+// forbidsRetry reports whether a handler has failed through tasks.DoNotRetry. The workers of all releases
+// report that as a permanent failure. Their only other one is a result beyond its limit.
+func forbidsRetry(t *scheduler.TaskRecord) bool {
+	var o api.Outcome
+	if t.State != scheduler.Failed || kinds.HandlerIn(t.Needs()) == "" || bulk.Unmarshal(t.Outcome, &o) != nil {
+		return false
+	}
+	return o.Permanent && o.Error.GetKind() != "limit"
+}
+
+// Outcome returns the stored form of a report's outcome, with further fields if there is space. A batch gets
+// its duration, because a map chooses the size of its next batches by it. A failure gets its ending, for forbidsRetry.
 func Outcome(c *api.Complete) ([]byte, error) {
-	const fieldBytes = 16 // bytes for the field
+	const fieldBytes = 16 // bytes for the fields
+	isPermanent, took := c.Ending == api.Ending_PERMANENT && c.Outcome != nil, int64(0)
+	if len(c.Outcome.GetResults()) > 0 {
+		took = c.Took
+	}
 	b, err := proto.Marshal(c.Outcome)
-	if err != nil || len(c.Outcome.GetResults()) == 0 || len(b)+fieldBytes > scheduler.MaxOutcome {
+	hasFurther := isPermanent || took != 0
+	if err != nil || !hasFurther || len(b)+fieldBytes > scheduler.MaxOutcome {
 		return b, err
 	}
-	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: c.Took})
+	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: took, Permanent: isPermanent})
 }
 
 // causes returns the causes of all failed attempts. The scheduler may have cut a cause in the

@@ -58,8 +58,9 @@ type TaskJSON struct {
 	Alone     bool              `json:"alone,omitempty" about:"whether the unfinished task runs alone on a worker, because workers were lost with it"`
 	taskopts.JSON
 
-	Cautions     []string `json:"cautions,omitempty" about:"in task list and task show, facts that speak against a retry: seen, unique, early, late, once, no-namespace, refused"`
+	Cautions     []string `json:"cautions,omitempty" about:"in task list and task show, facts that speak against a retry: seen, unique, early, late, once, no-namespace, overtaken, no-retry, refused"`
 	RetryRefusal string   `json:"retry_refusal,omitempty" about:"reason for the caution refused"`
+	KeySince     string   `json:"key_since,omitempty" about:"with the caution unique, says whether a task with its key has succeeded since"`
 
 	Method            string `json:"method,omitempty" about:"method that it calls, such as Account.Deposit"`
 	DeploymentVersion uint64 `json:"deployment_version,omitempty" about:"version of the deployment in its current or last attempt"`
@@ -109,7 +110,7 @@ func Task(i *tasks.Info) TaskJSON {
 	t.ReusedFrom = i.ReusedFrom
 	t.Method, t.DeploymentVersion = i.Method, i.DeploymentVersion
 	t.Source = i.Source
-	t.Cautions, t.RetryRefusal = i.Cautions, i.RetryRefusal
+	t.Cautions, t.RetryRefusal, t.KeySince = i.Cautions, i.RetryRefusal, i.KeySince
 	t.Timer, t.RepliesTo, t.Reply = i.Timer, i.RepliesTo, i.Reply
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	t.Notice = i.Notice

@@ -1,5 +1,5 @@
 // Package caution has the codes and the texts of the facts that speak against the retry of a failed
-// or cancelled task. scheduler.State.Cautions derives them. None of them changes what a retry does.
+// or cancelled task. scheduler.State.Cautions and apiconv.Cautions derive them. None of them changes what a retry does.
 package caution
 
 import (
@@ -17,6 +17,8 @@ const (
 	Late        = "late"
 	Once        = "once"
 	NoNamespace = "no-namespace"
+	Overtaken   = "overtaken"
+	NoRetry     = "no-retry"
 	Refused     = "refused"
 )
 
@@ -26,19 +28,36 @@ var texts = map[string]string{
 	Early:       "a retry starts it at once, before its start time",
 	Late:        "a retry starts it after its deadline",
 	Once:        "it was meant to run at most once",
-	NoNamespace: "its namespace does not exist, and a retry creates it",
+	NoNamespace: "its namespace does not exist, and a retry creates it, or it was removed after the failure",
+	Overtaken:   "a later message of the same sender has already succeeded, and may have changed the receiver",
+	NoRetry:     "its handler has failed through tasks.DoNotRetry",
 	Refused:     "farm refuses to retry it",
 }
 
-// Text returns the clause about one task for a code. An unknown code of a later release is its own
-// text. refusal is the reason for the code Refused, or empty.
-func Text(code, refusal string) string {
+// Details has the facts that belong to some codes. Each can be empty.
+type Details struct {
+	Refusal  string // the reason for Refused
+	KeySince string // a result of KeySince, for Unique
+}
+
+// KeySince returns the clause that says whether the unique key of a failed task has succeeded since.
+func KeySince(hasSucceeded bool) string {
+	if hasSucceeded {
+		return "a task with that key has succeeded since"
+	}
+	return "no task with that key has succeeded since"
+}
+
+// Text returns the clause about one task for a code. An unknown code of a later release is its own text.
+func Text(code string, d Details) string {
 	text, known := texts[code]
 	switch {
 	case !known:
 		return code
-	case code == Refused && refusal != "":
-		return text + ": " + refusal
+	case code == Refused && d.Refusal != "":
+		return text + ": " + d.Refusal
+	case code == Unique && d.KeySince != "":
+		return text + "; " + d.KeySince
 	}
 	return text
 }
@@ -70,7 +89,7 @@ func (t *Tally) String() string {
 		lines[0] = "1 task with cautions:"
 	}
 	for _, code := range slices.Sorted(maps.Keys(t.byCode)) {
-		lines = append(lines, fmt.Sprintf("  %d %s: %s", t.byCode[code], code, Text(code, "")))
+		lines = append(lines, fmt.Sprintf("  %d %s: %s", t.byCode[code], code, Text(code, Details{})))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/base/text/present"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
@@ -106,7 +107,7 @@ func (a *actions) resultText(i *tasks.Info) string {
 func (a *actions) taskShowCommand() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "show a task", UsageText: "farm task show [flags] ID", Flags: cmdline.ClientFlags(),
-		Description: "For the ID of a loop, which is a step with --rounds, show its state and its progress.",
+		Description: "The fields include the input of the task, and the cautions of a failed task. For the ID of a loop, which is a step with --rounds, show its state and its progress.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			i, err := conn.Get(ctx, args[0])
 			if err != nil {
@@ -117,21 +118,24 @@ func (a *actions) taskShowCommand() *cli.Command {
 				return a.showLoop(ctx, conn, l, c.Bool("json"))
 			}
 			var process view.ProcessJSON
-			if i.Kind == string(kinds.Program) || i.Kind == string(kinds.Command) {
-				if in, err := conn.TaskInput(ctx, i.ID); err == nil { // the rest is worth showing without it
-					process = view.Process(in)
-				}
+			var source string
+			if in, err := conn.TaskInput(ctx, i.ID); err == nil { // the rest is worth showing without it
+				process, source = view.Process(in), in.Source
 			}
 			object := view.Task(i)
 			object.ProcessJSON = process
-			return a.io.PrintObject(c.Bool("json"), object, func() { a.showTask(i, process) })
+			return a.io.PrintObject(c.Bool("json"), object, func() { a.showTask(i, process, source) })
 		}),
 	}
 }
 
-func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
+// maxShownCode is the number of columns of a cell that "farm task show" prints.
+const maxShownCode = 500
+
+// showTask prints the fields of a task. source is the code of a cell, or empty.
+func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source string) {
 	line := func(name string, v any) {
-		if s := fmt.Sprint(v); s != "" && s != "0" {
+		if s := fmt.Sprint(v); s != "" && (s != "0" || name == "input") {
 			a.io.PrintField(10, name, s)
 		}
 	}
@@ -156,6 +160,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	line("worker", i.Worker)
 	line("kind", i.Kind)
 	line("handler", i.Handler)
+	line("code", present.Truncate(console.Visible(strings.Join(strings.Fields(source), " ")), maxShownCode))
 	process.Lines(func(name, text string) { line(name, text) })
 	line("version", i.DeploymentVersion)
 	line("uses", strings.Join(i.Grants, ", "))
@@ -208,7 +213,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 		line("cause", c)
 	}
 	for _, code := range i.Cautions {
-		line("caution", code+": "+caution.Text(code, i.RetryRefusal))
+		line("caution", code+": "+caution.Text(code, caution.Details{Refusal: i.RetryRefusal, KeySince: i.KeySince}))
 	}
 	if i.Stdout != "" {
 		console.Prefixed(a.io.Out, "stdout     ", console.Visible(i.Stdout))

@@ -44,7 +44,7 @@ func (a *actions) taskRetryCommand() *cli.Command {
 			"For any other failed task, check first whether its client has repeated the work: the command warns, but retries it. " +
 			"No selection retries a call of a token with the role call.\n\n" +
 			"Look first: \"farm task list --state failed\" shows the cautions of each task, which are the facts that speak against its retry. " +
-			"The command counts them on standard error.",
+			"The command counts them on standard error. A task without a caution is not proven safe to repeat.",
 		filterFlags: func(f *tasks.Filter) []cli.Flag {
 			return []cli.Flag{&cli.BoolFlag{Name: "without-cautions", Usage: "leave out the selected tasks that have a caution", Destination: &f.WithoutCautions}}
 		},
