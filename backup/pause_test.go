@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
+	"farm/internal/work/remark"
 	"farm/replica"
 	"farm/tasks"
 )
@@ -93,4 +94,24 @@ func countEvents(ctx context.Context, t *testing.T, c *tasks.Client, action stri
 		}
 	}
 	return n
+}
+
+func TestRestoreNamesSkippedRuns(t *testing.T) {
+	old := connect(t, "", startNode(t, replica.Config{Data: t.TempDir()}).API())
+	for name, spec := range map[string]string{"often": "@every 1s", "never": "@every 8760h"} {
+		_, err := old.Schedule(t.Context(), tasks.Schedule{Name: name, Spec: spec, Task: tasks.Task{Handler: "answer"}})
+		must(t, err)
+	}
+	file := save(t, old)
+	var said []string
+	ctx := remark.To(t.Context(), func(text string) { said = append(said, text) })
+	for deadline := time.Now().Add(time.Minute); len(said) == 0 && time.Now().Before(deadline); { // until a run is due
+		_, err := Restore(ctx, bytes.NewReader(file), t.TempDir(), RestoreOptions{})
+		must(t, err)
+	}
+	_, err := Verify(ctx, bytes.NewReader(file))
+	must(t, err)
+	if len(said) != 1 || !strings.Contains(said[0], `"farm cron run-now often"`) {
+		t.Errorf("the restore and the check say %q", said)
+	}
 }

@@ -52,7 +52,8 @@ type Inventory struct {
 }
 
 // Restore creates a new farm from a backup. It fills dir, which must be missing or empty, as the data
-// folder of the first node. The other nodes join that one with empty folders.
+// folder of the first node. The other nodes join that one with empty folders. Schedules skip the time
+// since the backup, and Restore logs a warning for each one that loses runs.
 func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v *Inventory, err error) {
 	v = &Inventory{}
 	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, Paused: o.Paused, KeepTokens: o.KeepTokens}
@@ -67,9 +68,14 @@ func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v 
 		}
 		c.Secret = &secret
 	}
-	v.Description, err = unpack(ctx, r, o.Keys, func(h *fsm.BackupHeader, snapshot io.Reader) error { return replica.Restore(ctx, h, snapshot, c) })
+	var remarks []string // they wait until the whole file is checked
+	noting := remark.To(ctx, func(text string) { remarks = append(remarks, text) })
+	v.Description, err = unpack(ctx, r, o.Keys, func(h *fsm.BackupHeader, snapshot io.Reader) error { return replica.Restore(noting, h, snapshot, c) })
 	if err != nil {
 		return nil, err
+	}
+	for _, text := range remarks {
+		warn(ctx, text)
 	}
 	return v, nil
 }
@@ -124,7 +130,8 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	return Restore(ctx, r, dir, RestoreOptions{Keys: keys, Secret: credential.NewFounder().Text()})
+	silent := remark.To(ctx, func(string) {}) // nobody runs this farm, so it skips nothing
+	return Restore(silent, r, dir, RestoreOptions{Keys: keys, Secret: credential.NewFounder().Text()})
 }
 
 // ReadNamespace returns one namespace of a backup, for [tasks.Namespace.Import]. It loads and checks

@@ -193,6 +193,16 @@ func testStoppedFarm(t *testing.T, first []byte, logStore string) {
 			}
 		}
 	})
+	t.Run("damage", func(t *testing.T) {
+		folders := copyFolders(t, dirs)
+		must(t, os.WriteFile(filepath.Join(folders[1], "state.db"), bytes.Repeat([]byte("x"), 1<<16), 0o600))
+		if _, err := OpenStopped(ctx, folders...); !strings.Contains(fmt.Sprint(err), folders[1]) || !strings.Contains(fmt.Sprint(err), "name only the others") {
+			t.Errorf("the error is %v", err)
+		}
+		if _, s := saveStopped(t, folders[0], folders[2]); s.Doubt != "" {
+			t.Errorf("the other folders leave the doubt %q", s.Doubt)
+		}
+	})
 	t.Run("chunks", func(t *testing.T) { testChunksInAnyFolder(t, unflushed) })
 }
 

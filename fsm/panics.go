@@ -57,8 +57,8 @@ func catchPanics(during string, fn func() error) (err error) {
 // atClock is the position in an entry before its first command.
 const atClock = -1
 
-// describePosition names a command of an entry, or the clock.
-func describePosition(index uint64, cmds []scheduler.Command, at int) string {
+// describePosition names a command of an entry with the work that it concerns, or the clock.
+func describePosition(s *scheduler.State, index uint64, cmds []scheduler.Command, at int) string {
 	if at == atClock {
 		return fmt.Sprintf("in log entry %d, while it advanced the clock", index)
 	}
@@ -67,7 +67,13 @@ func describePosition(index uint64, cmds []scheduler.Command, at int) string {
 		c = as.Command
 	}
 	name := reflect.Indirect(reflect.ValueOf(c)).Type().Name()
-	return fmt.Sprintf("in log entry %d, at command %d of %d (%s)", index, at+1, len(cmds), name)
+	position := fmt.Sprintf("in log entry %d, at command %d of %d (%s)", index, at+1, len(cmds), name)
+	work := subjectOf(cmds[at])
+	work.complete(s)
+	if names := work.String(); names != "" {
+		position += " for " + names
+	}
+	return position
 }
 
 // provoke passes a point of an entry to the tests of bugs. c is nil outside a command.
@@ -80,7 +86,7 @@ func (m *Machine) provoke(c scheduler.Command) {
 // stopInStep stops the machine after a recovered panic at a position of an entry. The caller must
 // hold mu. So the process ends before a reader or the flusher can see the half-applied entry.
 func (m *Machine) stopInStep(p any, index uint64, cmds []scheduler.Command, at int) {
-	err := explainPanic(p, describePosition(index, cmds, at), index)
+	err := explainPanic(p, describePosition(m.state, index, cmds, at), index)
 	m.stopAt(&EntryError{Index: index, Command: max(at, 0), Cause: err, Stack: debug.Stack()}, err)
 }
 

@@ -30,7 +30,7 @@ func TestPanicInStep(t *testing.T) {
 	t.Cleanup(func() { bug.Provoke = nil })
 	for skipped, want := range map[int]string{
 		0: "the scheduler panicked in log entry 2, while it advanced the clock: two lines",
-		2: "the scheduler panicked in log entry 2, at command 2 of 3 (Cancel): two lines",
+		2: "the scheduler panicked in log entry 2, at command 2 of 3 (Cancel) for task a, token ann: two lines",
 	} {
 		bug.Provoke = nil
 		dir := t.TempDir()
@@ -147,5 +147,26 @@ func TestRehearsal(t *testing.T) {
 	mustClose(t, m)
 	if after, err := os.ReadFile(filepath.Join(dir, stateFile)); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the file has changed: %v", err)
+	}
+}
+
+func TestPanicNamesTheWorkButNoData(t *testing.T) {
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir()})
+	defer mustClose(t, m)
+	m.ApplyBatch(command(1, &scheduler.Submit{ID: "invoice", Namespace: "shop", Kind: scheduler.Run}))
+	secret := []byte("secret")
+	for want, c := range map[string]scheduler.Command{
+		"(Complete) for task invoice, namespace shop, worker w": &scheduler.Complete{Task: "invoice", Worker: "w", Cause: "secret", Outcome: secret},
+		`(Submit) for task "a\nb", job j, token ann`:            scheduler.WithToken("ann", &scheduler.Submit{ID: "a\nb", Job: "j", Body: secret}),
+		"(FireSchedule) for schedule meter":                     &scheduler.FireSchedule{Name: "meter"},
+		"(SealJob) for job j":                                   &scheduler.SealJob{ID: "j"},
+		"(OpenStep) for step heat":                              &scheduler.OpenStep{ID: "heat"},
+		"(KeepReceipt)":                                         &scheduler.KeepReceipt{Key: "secret", Note: "secret"},
+	} {
+		m.View(func(s *scheduler.State) {
+			if got := describePosition(s, 2, []scheduler.Command{c}, 0); got != "in log entry 2, at command 1 of 1 "+want {
+				t.Errorf("got %q, want the end %q", got, want)
+			}
+		})
 	}
 }

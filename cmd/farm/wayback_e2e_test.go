@@ -154,7 +154,7 @@ func (w *wayBack) checksums() map[string]string {
 func (w *wayBack) save(flags ...string) {
 	before := w.checksums()
 	args := append(append([]string{"backup"}, flags...), "farm.backup")
-	w.run(args...).has(w.T, exitDone, "ends before log entry "+w.entry+",", "every acknowledged change")
+	w.run(args...).has(w.T, exitDone, "ends before log entry "+w.entry+",", "cancel or remove the work", "every acknowledged change")
 	w.run("backup", "--data", w.panicked, "-o", "{{.stopped_at}}", "one.backup").has(w.T, exitDone, "warning: acknowledged changes may be missing")
 	if !maps.Equal(before, w.checksums()) {
 		w.Error("the backup has changed the folders")
@@ -186,7 +186,7 @@ func (w *wayBack) checkAndContinue() {
 func TestWayBackAfterACommand(t *testing.T) {
 	w := newWayBack(t, "command", "wal")
 	w.run("backup", "--data", localDir, "farm.backup").has(t, exitRefused, "stop its node first")
-	w.crashUnderLoad(`at command \d+ of \d+ \(Submit\)`, func(ctx context.Context) {
+	w.crashUnderLoad(`at command \d+ of \d+ \(Submit\) for task \S+, namespace poison, token \S+`, func(ctx context.Context) {
 		if w.client.Namespace("poison").Set(ctx, "x", 1) == nil {
 			t.Error("the half-applied command has got an answer")
 		}

@@ -11,7 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/replica/apiconv"
+	"farm/internal/work/remark"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
@@ -30,18 +30,27 @@ type Restoration struct {
 }
 
 // Restore fills a data folder from the snapshot of a backup. After an error the folder has no data.
+// Each schedule that skips runs gets a remark.
 func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Restoration) error {
-	return fillFolder(c.Data, func() error {
+	var skipped skippedRuns
+	err := fillFolder(c.Data, func() error {
 		m, err := fsm.LoadBackup(ctx, c.Data, h, snapshot)
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.refound(m, h), m.Close())
+		return errors.Join(c.refound(m, h, &skipped), m.Close())
 	})
+	if err != nil {
+		return err
+	}
+	for _, line := range skipped.lines {
+		remark.Tell(ctx, line)
+	}
+	return nil
 }
 
 // refound gives a loaded backup a new identity, and writes the other files of its node.
-func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
+func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skippedRuns) error {
 	if c.Inspect != nil {
 		m.View(c.Inspect)
 	}
@@ -51,7 +60,7 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 		return err
 	}
 	farm := &scheduler.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		Paused: c.Paused, NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
+		Paused: c.Paused, NextTime: skipped.nextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
 			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)

@@ -8,7 +8,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
@@ -56,14 +58,14 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 	for i, dir := range dirs { // all locks come first, so that a running node is refused at once
 		data, err := folder.OpenReadOnly(dir)
 		if err != nil {
-			return fmt.Errorf("%s: %w", dir, err)
+			return adviseOnDamage(fmt.Errorf("%s: %w", dir, err), len(dirs))
 		}
 		f.members = append(f.members, &member{ReadOnly: data, scratch: filepath.Join(f.scratch, strconv.Itoa(i))})
 		chunks = append(chunks, chunkdir.In(dir))
 	}
 	base, err := f.inspect(ctx)
 	if err != nil {
-		return err
+		return adviseOnDamage(err, len(dirs))
 	}
 	newest, err := chooseLog(f.members)
 	if err != nil {
@@ -73,12 +75,12 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 		err = f.machine.Verify(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", base.Dir, err)
+		return adviseOnDamage(fmt.Errorf("%s: %w", base.Dir, err), len(dirs))
 	}
 	replayed := base.state.index
 	if newest.last().index > replayed {
 		if replayed, err = f.replay(ctx, newest); err != nil {
-			return fmt.Errorf("replay the log of %s: %w", newest.Dir, err)
+			return adviseOnDamage(fmt.Errorf("replay the log of %s: %w", newest.Dir, err), len(dirs))
 		}
 	}
 	founded := false
@@ -93,6 +95,18 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 		return fmt.Errorf("%w: their nodes have stopped before they had a farm", ErrRefused)
 	}
 	return chunks.check(ctx, f.machine)
+}
+
+// adviseOnDamage adds a remedy to the error of one among several folders, unless the others would
+// fail in the same way, or its node still runs.
+func adviseOnDamage(err error, folders int) error {
+	_, isBug := errors.AsType[*bug.Error](err)
+	isOtherCause := func(cause error) bool { return errors.Is(err, cause) }
+	otherCauses := []error{folder.ErrDataInUse, fsm.ErrNewerFormat, context.Canceled, context.DeadlineExceeded, syscall.ENOSPC}
+	if folders == 1 || isBug || slices.ContainsFunc(otherCauses, isOtherCause) {
+		return err
+	}
+	return fmt.Errorf("%w; if that folder is damaged or lost, name only the others: the folders of a majority of the voters give a complete backup", err)
 }
 
 // inspect reads all folders, and returns the member with the most advanced state. It keeps only the

@@ -223,33 +223,88 @@ func TestKubernetesPodsFormAFarm(t *testing.T) {
 		os.RemoveAll(pod.root + "/var")
 	}
 	testcmd.Run(t, "", farm, k.recoverArgs(t, pods[0])...)
-	for _, pod := range pods {
-		start(t, command(pod, container.Args...))
+	startAll := func() {
+		for i, pod := range pods {
+			stops[i] = start(t, command(pod, container.Args...))
+		}
+		for _, pod := range pods {
+			probe(pod, container.ReadinessProbe, http.StatusOK)
+		}
+		testcmd.Contains(t, testcmd.Output(t, command(last, "get", "shop", "total")), "42")
 	}
-	for _, pod := range pods {
-		probe(pod, container.ReadinessProbe, http.StatusOK)
+	startAll()
+
+	// All pods stop, as after a panic. The Job saves their volumes, and they start in the restored folder.
+	for _, stop := range stops {
+		stop()
 	}
-	testcmd.Contains(t, testcmd.Output(t, command(last, "get", "shop", "total")), "42")
+	for _, args := range k.salvageCommands(t, pods) {
+		testcmd.Run(t, "", farm, args...)
+	}
+	env := k.container().Env
+	env[slices.IndexFunc(env, func(v core.EnvVar) bool { return v.Name == "FARM_NODE_DATA" })].Value = "/var/lib/farm/restored"
+	startAll()
+	testcmd.Output(t, command(last, "restore", "--unpause"))
 }
 
-// recoverArgs checks that the Job of recover.yaml fits a pod, and returns its arguments with the paths of this machine.
-func (k *kubeObjects) recoverArgs(t *testing.T, remaining localPod) (args []string) {
+// readJob returns the pod of a Job, and checks that it can use the volumes of the nodes.
+func (k *kubeObjects) readJob(t *testing.T, file string) core.PodSpec {
 	var job batch.Job
 	scheme := runtime.NewScheme()
 	if err := batch.AddToScheme(scheme); err != nil {
 		t.Fatal(err)
 	}
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
-	if _, _, err := decoder.Decode([]byte(testcmd.Read(t, unpacked(t, "packaging/kubernetes/recover.yaml"))), nil, &job); err != nil {
+	if _, _, err := decoder.Decode([]byte(testcmd.Read(t, unpacked(t, "packaging/kubernetes/"+file))), nil, &job); err != nil {
 		t.Fatal(err)
 	}
 	pod := job.Spec.Template
-	container := pod.Spec.Containers[0]
+	if !reflect.DeepEqual(pod.Spec.SecurityContext, k.set.Spec.Template.Spec.SecurityContext) {
+		t.Errorf("the Job of %s has another user than the nodes", file)
+	}
+	if labels.Set(k.peers.Spec.Selector).AsSelector().Matches(labels.Set(pod.Labels)) {
+		t.Errorf("the Job of %s counts as a node", file)
+	}
+	return pod.Spec
+}
+
+// salvageCommands returns the arguments of the containers in salvage.yaml, with the paths of this machine.
+func (k *kubeObjects) salvageCommands(t *testing.T, pods []localPod) (commands [][]string) {
+	job := k.readJob(t, "salvage.yaml")
+	folders := map[string]string{} // by the name of a volume
+	for _, volume := range job.Volumes {
+		for _, pod := range pods {
+			if claim := volume.PersistentVolumeClaim; claim != nil && claim.ClaimName == k.set.Spec.VolumeClaimTemplates[0].Name+"-"+pod.name {
+				folders[volume.Name] = pod.root + k.container().VolumeMounts[0].MountPath
+			}
+		}
+	}
+	if len(folders) != len(pods) {
+		t.Fatalf("the Job has only the volumes %v", folders)
+	}
+	for _, container := range slices.Concat(job.InitContainers, job.Containers) {
+		args := slices.Clone(container.Args)
+		for i, arg := range args {
+			at := slices.IndexFunc(container.VolumeMounts, func(m core.VolumeMount) bool { return strings.HasPrefix(arg, m.MountPath+"/") })
+			if at >= 0 {
+				mount := container.VolumeMounts[at]
+				args[i] = folders[mount.Name] + strings.TrimPrefix(arg, mount.MountPath)
+			} else if strings.HasPrefix(arg, "/") {
+				t.Fatalf("%s is in no volume", arg)
+			}
+		}
+		commands = append(commands, args)
+	}
+	return commands
+}
+
+// recoverArgs checks that the Job of recover.yaml fits a pod, and returns its arguments with the paths of this machine.
+func (k *kubeObjects) recoverArgs(t *testing.T, remaining localPod) (args []string) {
+	job := k.readJob(t, "recover.yaml")
+	container := job.Containers[0]
 	for rule, holds := range map[string]bool{
-		"the Job has the volume of the pod": pod.Spec.Volumes[0].PersistentVolumeClaim.ClaimName == k.set.Spec.VolumeClaimTemplates[0].Name+"-"+remaining.name,
+		"the Job has the volume of the pod": job.Volumes[0].PersistentVolumeClaim.ClaimName == k.set.Spec.VolumeClaimTemplates[0].Name+"-"+remaining.name,
 		"the volume has the same path":      reflect.DeepEqual(container.VolumeMounts[0], k.container().VolumeMounts[0]),
-		"the Job has the user of the pod":   reflect.DeepEqual(pod.Spec.SecurityContext, k.set.Spec.Template.Spec.SecurityContext),
-		"the Job does not count as a node":  !labels.Set(k.peers.Spec.Selector).AsSelector().Matches(labels.Set(pod.Labels)),
 	} {
 		if !holds {
 			t.Errorf("broken rule: %s", rule)

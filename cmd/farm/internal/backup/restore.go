@@ -24,7 +24,7 @@ func (a *actions) restoreCommand() *cli.Command {
 		Description: "With --data, fill the empty data folder of one node. Then start all nodes as usual, the others with empty folders. " +
 			"Without --data, create the folder of a local farm. FILE may be - for standard input.\n\n" +
 			"The new farm refuses the nodes and the running clients and workers of the original. Schedules skip the time since " +
-			"the backup. With a new secret, nobody can connect with an earlier token, but its tasks and schedules keep their rights.\n\n" +
+			"the backup, and the command names their skipped runs. With a new secret, nobody can connect with an earlier token, but its tasks and schedules keep their rights.\n\n" +
 			"A farm with --paused starts no task or schedule, lets no work expire, and takes no new work or data. You can read, " +
 			"cancel and remove, and then end the pause with --unpause, which needs the role admin.\n\n" +
 			"With --ns, copy one namespace into a running farm, where it must not exist. Its timers are not restored, but the command names them.",
@@ -103,7 +103,7 @@ func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey)
 		restore, dir = backup.Restore, c.String("data")
 		next = fmt.Sprintf("start the node in %s, and the other nodes with empty folders", dir)
 	}
-	v, err := restore(c.Context, r, dir, o)
+	v, err := restore(a.io.WithRemarks(c.Context), r, dir, o)
 	if errors.Is(err, backup.ErrNotEmpty) {
 		return fmt.Errorf("%w: %w", tasks.ErrConflict, err)
 	} else if err != nil {

@@ -57,7 +57,7 @@ func (a *actions) tellOfReplay(farm *backup.Stopped) {
 		a.io.Message("this version of farm has applied the whole log without a panic")
 	} else {
 		a.io.Message("the backup ends before log entry %d, because %v", farm.PanicEntry, farm.Panic)
-		a.io.Message(`restore it with "farm restore --paused", so that the panic does not return at once`)
+		a.io.Message(`restore it with "farm restore --paused", and cancel or remove the work that has caused the panic before you end the pause`)
 		proven += fmt.Sprintf(", if the nodes have ended at entry %d too", farm.PanicEntry)
 	}
 	if farm.Doubt == "" {

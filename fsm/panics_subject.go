@@ -1,0 +1,174 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"farm/scheduler"
+)
+
+// After a panic, the operator must remove the work that has caused it, or the restored farm ends
+// again. So the message names that work. It goes into logs and bug reports, and therefore has only
+// names: no code, inputs, values, keys or causes.
+
+// subject has the names of the things that a command concerns. Each can be empty.
+type subject struct {
+	task, namespace, job, step, schedule, deployment, queue, worker, token string
+}
+
+// subjectOf returns the names in a command.
+func subjectOf(command scheduler.Command) subject {
+	switch c := command.(type) {
+	case *scheduler.As:
+		x := subjectOf(c.Command)
+		x.token = c.Token
+		return x
+	case *scheduler.Submit:
+		return subject{task: c.ID, namespace: c.Namespace, job: c.Job, step: c.Step}
+	case *scheduler.Complete:
+		return subject{task: c.Task, worker: c.Worker}
+	case *scheduler.SaveCheckpoint:
+		return subject{task: c.Task, worker: c.Worker}
+	case *scheduler.Return:
+		if len(c.Attempts) == 1 {
+			return subject{task: c.Attempts[0].Task, worker: c.Worker}
+		}
+		return subject{worker: c.Worker}
+	case *scheduler.Replace:
+		return subject{task: c.Task, job: c.Job}
+	case *scheduler.OpenStep:
+		return subject{step: c.ID}
+	case *scheduler.ChangeStep:
+		return subject{step: c.ID}
+	case *scheduler.ReceiveFiles:
+		return subject{step: c.Loop}
+	case *scheduler.PutSchedule:
+		return subject{schedule: c.Name}
+	case *scheduler.ChangeSchedule:
+		return subject{schedule: c.Name}
+	case *scheduler.FireSchedule:
+		return subject{schedule: c.Name}
+	case *scheduler.Deploy:
+		return subject{deployment: c.Deployment.Pattern}
+	case *scheduler.RemoveDeployment:
+		return subject{deployment: c.Pattern}
+	case *scheduler.SetQueue:
+		return subject{queue: c.Name}
+	}
+	return subject{task: taskOf(command), job: jobOf(command), worker: workerOf(command)}
+}
+
+// taskOf returns the task of a command that names nothing else, or "". jobOf and workerOf do the same.
+func taskOf(command scheduler.Command) string {
+	switch c := command.(type) {
+	case *scheduler.Cancel:
+		return c.ID
+	case *scheduler.Retry:
+		return c.ID
+	case *scheduler.RemoveTask:
+		return c.ID
+	case *scheduler.PurgeTask:
+		return c.ID
+	case *scheduler.Detach:
+		return c.ID
+	case *scheduler.Hear:
+		return c.ID
+	}
+	return ""
+}
+
+func jobOf(command scheduler.Command) string {
+	switch c := command.(type) {
+	case *scheduler.OpenJob:
+		return c.ID
+	case *scheduler.SealJob:
+		return c.ID
+	case *scheduler.CancelJob:
+		return c.ID
+	case *scheduler.RemoveJob:
+		return c.ID
+	case *scheduler.AttendJob:
+		return c.ID
+	case *scheduler.LimitJob:
+		return c.ID
+	case *scheduler.LimitFailures:
+		return c.ID
+	case *scheduler.RaiseRetries:
+		return c.ID
+	case *scheduler.SpeculateJob:
+		return c.ID
+	}
+	return ""
+}
+
+func workerOf(command scheduler.Command) string {
+	switch c := command.(type) {
+	case *scheduler.WorkerUp:
+		return c.Worker
+	case *scheduler.WorkerLost:
+		return c.Worker
+	case *scheduler.WorkerSilent:
+		return c.Worker
+	case *scheduler.WorkerHeard:
+		return c.Worker
+	case *scheduler.WorkerSlots:
+		return c.Worker
+	case *scheduler.WorkerHost:
+		return c.Worker
+	case *scheduler.WorkerOffers:
+		return c.Worker
+	case *scheduler.DrainWorker:
+		return c.Worker
+	case *scheduler.OrderWorker:
+		return c.Worker
+	}
+	return ""
+}
+
+// complete adds the names that only the state has. A report comes from a worker, and says nothing
+// about the owner of its task.
+func (x *subject) complete(s *scheduler.State) {
+	defer func() { _ = recover() }() // the state has half of a command, and the first panic is the one to report
+	if schedule := s.Schedule(x.schedule); schedule != nil {
+		x.namespace, x.token = schedule.Task.Namespace, cmp.Or(x.token, schedule.By)
+	}
+	if x.task == "" {
+		return
+	}
+	t := s.Task(x.task)
+	if t == nil {
+		return
+	}
+	x.namespace, x.job, x.token = cmp.Or(x.namespace, t.Namespace), cmp.Or(x.job, t.Job), cmp.Or(x.token, t.By)
+	for _, schedule := range s.Schedules() {
+		if schedule.LastTask == t.ID {
+			x.schedule = schedule.Name
+		}
+	}
+}
+
+// String returns a text such as "task pay-7, namespace ann, token shop.3f9a12c4", or "".
+func (x *subject) String() string {
+	var parts []string
+	add := func(noun, name string) {
+		name = fmt.Sprintf("%.*s", scheduler.MaxIDBytes, name)
+		if quoted := strconv.Quote(name); strings.Contains(name, " ") || quoted != `"`+name+`"` { // nothing has checked it yet
+			name = quoted
+		}
+		if name != "" {
+			parts = append(parts, noun+" "+name)
+		}
+	}
+	add("task", x.task)
+	add("namespace", x.namespace)
+	add("job", x.job)
+	add("step", x.step)
+	add("schedule", x.schedule)
+	add("deployment", x.deployment)
+	add("queue", x.queue)
+	add("worker", x.worker)
+	add("token", x.token)
+	return strings.Join(parts, ", ")
+}
