@@ -152,12 +152,16 @@ func hasRun(ctx context.Context, c *tasks.Client, id string, parts int) bool {
 
 // otherCodeWarning returns the text of LoopWarning.
 func otherCodeWarning(l *tasks.Loop) string {
+	const ofRound = "warning: %s, so new code sees and changes the values of an unfinished round"
 	switch {
 	case l.StoreEvery > 0 && l.State == tasks.Running:
 		const text = "warning: loop %s runs in these namespaces, so new code waits for a store, and its changes affect the later rounds"
 		return fmt.Sprintf(text, l.ID)
 	case hasUnstoredRounds(l):
 		return "warning: " + LoopSummary(l)
+	case l.State == tasks.Failed && l.Messages > 0: // a repair with --messages would wait without a word
+		return fmt.Sprintf(ofRound+"; the loop withholds messages until it continues, and a new message with the same sender and receiver waits behind them",
+			LoopSummary(l))
 	}
-	return fmt.Sprintf("warning: %s, so new code sees and changes the values of an unfinished round", LoopSummary(l))
+	return fmt.Sprintf(ofRound, LoopSummary(l))
 }
