@@ -46,7 +46,11 @@ var needed = map[string][]string{
 		"replica/leases.Roster.ReceivePieces", "replica/leases.Roster.SprintCommands",
 		"replica/leases.Roster.HoldSprints", "replica/leases.Roster.RunsSprints",
 	},
-	"the metrics count the rounds and messages of loops": {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
+	"the metrics count the rounds and messages of loops":                   {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
+	"the leader says whether the key of a failed task has succeeded since": {"scheduler.State.KeyHasSucceeded"},
+	"the leader tells a script that starts again about its loops": {
+		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
+	},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

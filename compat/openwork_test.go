@@ -87,6 +87,16 @@ var worksOfLevel11 = []changedWork{
 		what: "the start of a task with a lower priority than a loop", begin: beginLoopAboveTask, finish: finishLoopAboveTask,
 		before: "during the loop", across: "after the loop", after: "after the loop",
 	},
+	{
+		what: "a script that starts again", begin: beginScript, finish: finishScript,
+		before: "3 skips, alarm: false, names the rate: false, refuses: true",
+		across: "3 skips, alarm: false, names the rate: true, refuses: true",
+		after:  "3 skips, alarm: false, names the rate: true, refuses: false",
+	},
+	{
+		what: "the cautions of a message that a later one has overtaken", begin: beginFailedMessage, finish: finishFailedMessage,
+		before: "[]", across: "[]", after: "[overtaken]",
+	},
 }
 
 // Nodes of the last release and of this version follow the old rules alike, whichever leads. The new

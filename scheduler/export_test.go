@@ -138,3 +138,6 @@ func KeepInLog(s *State, command Command) {
 		x.stretch.rest.skip(maxRounds)
 	}
 }
+
+// ForgetMarks removes the marks of a loop, so that no change of its variables refuses it.
+func ForgetMarks(s *State, loop string) { s.steps.removeMarks(s.steps.find(loop)) }

@@ -178,7 +178,7 @@ func (h *history) checkLeaks() {
 			h.do(&ChangeStep{ID: id, Change: RemoveStep})
 		}
 	}
-	for _, name := range slices.Concat(allNamespaces, modelGroup) {
+	for _, name := range slices.Concat(allNamespaces, modelGroup, []string{samplesLoop}) {
 		h.do(&Submit{ID: "remove-" + name, Namespace: name, Kind: Drop})
 	}
 	for _, d := range slices.Clone(h.s.Deployments()) {

@@ -78,7 +78,10 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), &commonTurns{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(), jobFailures{}, exactModel{}}
+	return []promise{
+		newMail(), newInputOrder(), newTurns(), &commonTurns{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(),
+		jobFailures{}, exactModel{}, &markWatch{loops: map[string]*watchedLoop{}}, newCautionWatch(),
+	}
 }
 
 type faultKind string

@@ -19,6 +19,8 @@ import (
 //	services, access, operation
 //	stretches                  loops that store now and then, with their promises
 //	sprints                    the leader that runs their rounds, and a loop whose result is known
+//	marks                      what a loop tells a script that starts again
+//	cautions                   the facts that follow the failure of a task
 //	ends                       workers that leave or join during such loops
 //	footholds                  the slots that loops keep, and the layout of their members
 //	queries, damage            two larger actions: all questions, and commands with a wrong byte

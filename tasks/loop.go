@@ -12,6 +12,8 @@ import (
 	"farm/internal/work/awaited"
 	"farm/internal/work/feature"
 	"farm/internal/work/remark"
+	"farm/internal/work/rerun"
+	"farm/internal/work/wording"
 )
 
 // Loop describes a step that the farm repeats, see StepOptions.Rounds.
@@ -30,8 +32,8 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled cells and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Warnings name the variables of the loop that other work has overwritten. Below feature level 10, they name the
-	// namespaces that were set, restored or removed.
+	// Warnings name the variables in its namespaces that other work has changed since the loop began. At feature level 10,
+	// they name only the variables that the loop has changed too, and below it the namespaces that were set, restored or removed.
 	Warnings []string
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks. Like the following
 	// fields, it needs feature level 10.
@@ -67,7 +69,7 @@ type Loop struct {
 func newLoop(x *api.Step) *Loop {
 	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
 		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
-		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: stepWarnings(x)}
+		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: loopWarnings(x)}
 	if l.State == Failed {
 		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
 	}
@@ -168,6 +170,7 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 		}
 		if State(now.State) == Running { // the answer has no details
 			now.Namespaces, now.Replaced, now.Overwrites = x.Namespaces, x.Replaced, x.Overwrites
+			now.Changes, now.SetupRepeated = x.Changes, x.SetupRepeated
 		}
 		x = now
 	}
@@ -200,20 +203,25 @@ func (c *Client) changeLoop(ctx context.Context, id string, change api.ChangeSte
 
 // loop is View.Step with rounds.
 func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
-	var shown []string
+	var warnings []string
 	var err error
 	if t.ID == "" {
 		t.ID = NewID()
-	} else if shown, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
+	} else if warnings, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
 		return nil, err
 	}
 	x, err := v.openLoop(ctx, t, o)
 	if err != nil {
 		return nil, err
 	}
+	hadEnded, isWarned := State(x.State) == Succeeded, slices.Contains(warnings, changeWarning(x))
 	// A user who watches must read at once that the loop has not begun anew.
-	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return remark.Tell(ctx, notice) })
+	untold := slices.DeleteFunc(loopNotices(x, isWarned), func(notice string) bool { return remark.Tell(ctx, notice) })
 	report := &StepReport{ID: t.ID, Notices: untold}
+	if !remark.Wanted(ctx) { // otherwise an interface has shown them
+		report.Notices = append(report.Notices, warnings...)
+	}
+	overwrites, replaced := x.Overwrites, len(x.Replaced)
 	if !o.Detach {
 		x, err = v.c.awaitLoop(ctx, x, o.Watch)
 	}
@@ -222,7 +230,11 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	}
 	report.Loop = newLoop(x)
 	report.Notices = append(report.Notices, report.Loop.RoundWarnings...)
-	report.Notices = append(report.Notices, without(report.Loop.Warnings, shown)...)
+	if isOverwritten := x.Overwrites != overwrites || len(x.Replaced) > replaced; isOverwritten && !hadEnded { // while it ran
+		if warning := changeWarning(x); warning != "" {
+			report.Notices = append(report.Notices, warning)
+		}
+	}
 	if err != nil {
 		return report, err
 	}
@@ -260,6 +272,8 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 		v.c.interruptLoop(ctx, t.ID, nil)
 	}
 	switch {
+	case wording.IsOtherLoop(err):
+		return nil, fmt.Errorf("run loop %s: %w\n%s", t.ID, err, rerun.StartOver)
 	case err != nil:
 		return nil, fmt.Errorf("run loop %s: %w", t.ID, err)
 	case x.GetId() == "":
@@ -286,14 +300,20 @@ func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) e
 	return fmt.Errorf(text, ErrConflict, p.Loops[0])
 }
 
-func loopNotices(x *api.Step) (list []string) {
+// loopNotices returns the line for a command that finds its loop. isWarned means that a warning has
+// named the changes of other work.
+func loopNotices(x *api.Step, isWarned bool) []string {
 	switch {
-	case State(x.State) == Succeeded:
-		list = append(list, fmt.Sprintf("loop %s has already ended after round %d, and does not run again", x.Id, x.Done))
 	case State(x.State) == Running && x.Done > 0:
-		list = append(list, fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done))
+		return []string{fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done)}
+	case State(x.State) != Succeeded:
+		return nil
 	}
-	return list
+	notice := fmt.Sprintf("loop %s has already ended after round %d on %s, so it is skipped, and does not run again", x.Id, x.Done, rerun.Date(unixTime(x.Active)))
+	if fact := changeFact(x); fact != "" && !isWarned {
+		notice += "; since it began, " + fact
+	}
+	return []string{notice}
 }
 
 // stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a client
