@@ -44,6 +44,9 @@ func encode(m proto.Message) (mem.BufferSlice, error) {
 	if bulk.HasChunks(m) {
 		return encodeChunks(m)
 	}
+	if head, data := bulk.MarshalPiece(m); head != nil {
+		return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(data)}, nil
+	}
 	size := proto.Size(m)
 	measured := proto.MarshalOptions{UseCachedSize: true}
 	if mem.IsBelowBufferPoolingThreshold(size) {
@@ -81,6 +84,10 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	if bulk.HasChunks(m) {
 		return bulk.UnmarshalChunks(join(data), m)
+	}
+	whole := func() []byte { return join(data) }
+	if len(data) > 0 && bulk.UnmarshalPiece(data[0].ReadOnlyData(), data.Len(), whole, m) {
+		return nil
 	}
 	buf := data.MaterializeToBuffer(buffers)
 	defer buf.Free()
