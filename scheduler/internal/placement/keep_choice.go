@@ -71,6 +71,11 @@ func appeal(free, unkept int) int {
 func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worker) {
 	takes := func(w *Worker) bool { return w.hasCapacity() && !w.isKeptFrom(t, prefer.Loop) }
 	appealOf := func(w *Worker) int { return appeal(w.freeSlots(), w.unkept(t, prefer.Loop)) }
+	h := prefer.Holder
+	canStay := h != nil && g.has(h) && takes(h)
+	if canStay && appealOf(h) > 0 {
+		return h
+	}
 	var highest int
 	isBetter := func(w *Worker, value int) bool {
 		if best == nil || value > highest {
@@ -92,9 +97,7 @@ func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worke
 		}
 		return true
 	})
-	h := prefer.Holder
-	canStay := h != nil && g.has(h) && takes(h)
-	if canStay && (appealOf(h) > 0 || appealOf(best) <= 0) {
+	if canStay && appealOf(best) <= 0 {
 		return h
 	}
 	return best
