@@ -80,6 +80,7 @@ type stepRecord struct {
 	inWave      map[uint64]int // live tasks of a loop by their wave
 	held        map[int]*heap.Heap[heldMessage]
 	counted     uint64 // its bytes in the account of memory
+	sprintShows bool   // in Worker.sprinters
 	wakeIndex   heap.Position
 	dirty       bool
 
@@ -195,6 +196,7 @@ func (s *State) advanceStep(x *stepRecord) {
 	if s.steps.open[x.id] != x {
 		return
 	}
+	defer s.holders.countSprinters(x)
 	if x.stretch.phase == lost {
 		s.revokeStretch(x)
 	}

@@ -55,3 +55,23 @@ func (d *draftHolders) judgeSprint(x *stepRecord, v *SprintInfo, at moment) {
 		v.EndsWithRound = true
 	}
 }
+
+// countSprinters follows each change of a step. A sprint has no tasks, so Worker.Busy needs the number
+// of its members on each worker. No rule reads these numbers.
+func (d *draftHolders) countSprinters(x *stepRecord) {
+	if x.sprintShows == x.stretch.isIn(sprinting) {
+		return
+	}
+	x.sprintShows = !x.sprintShows
+	if !x.sprintShows {
+		for _, w := range d.workers.list {
+			w.sprinters = slices.DeleteFunc(w.sprinters, func(loop *stepRecord) bool { return loop == x })
+		}
+		return
+	}
+	for _, name := range x.group {
+		if w := d.of(name); w != nil {
+			w.sprinters = append(w.sprinters, x)
+		}
+	}
+}

@@ -27,14 +27,17 @@ type Worker struct {
 
 	averages []poolAverage // sorted by pool
 
+	sprinters []*stepRecord // the loop of each member that sprints here, see countSprinters
+
 	tasks []*TaskRecord    // assigned tasks in no particular order
 	bytes int              // sum of their attemptBytes
 	place placement.Worker // see equip and workerList.changed
 	dirty bool
 }
 
-// Busy returns the number of attempts that the worker may be running in its ordinary slots.
-func (w *Worker) Busy() int { return min(w.place.Load(), int(w.Slots)) }
+// Busy returns the number of attempts that the worker may be running in its ordinary slots. Each
+// member of a sprint counts as one.
+func (w *Worker) Busy() int { return min(w.place.Load()+len(w.sprinters), int(w.Slots)) }
 
 // Assigned returns the number of attempts that are assigned to the worker.
 func (w *Worker) Assigned() int { return len(w.tasks) }
@@ -130,6 +133,7 @@ func (s *State) workerLost(c *WorkerLost) Result {
 
 // loseWorker takes all tasks from a lost worker.
 func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
+	w.sprinters = nil
 	s.health.forget(w)
 	s.workers.setUnseen(w, nil)
 	s.loseRivals(w, nil, cause)

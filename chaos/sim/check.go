@@ -786,9 +786,9 @@ func (c *checker) checkBusySlots() {
 	}
 	for _, w := range c.state.Workers() {
 		c.checkSuspects(w.ID)
-		units := 0
+		units := c.sprintersOn(w)
 		if l := loads[w.ID]; l != nil {
-			units = l.units
+			units += l.units
 		}
 		if want := min(units, int(w.Slots)); w.Busy() != want {
 			c.w.fail("slots", "worker %s has %d candidates and %d slots, but %d busy slots", w.ID, units, w.Slots, w.Busy())

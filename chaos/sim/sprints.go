@@ -126,3 +126,16 @@ func (c *checker) followSprint(x *scheduler.AdvanceSprint, r scheduler.Result) {
 		c.w.stats.unheard++
 	}
 }
+
+// sprintersOn returns the number of a worker's namespaces that are in a running sprint.
+func (c *checker) sprintersOn(w *scheduler.Worker) (count int) {
+	for _, v := range c.state.Sprints(0) {
+		for _, name := range v.Group {
+			n := c.state.Namespace(name)
+			if !v.Ended && n != nil && n.Worker == w.ID && n.Incarnation == w.Incarnation {
+				count++
+			}
+		}
+	}
+	return count
+}
