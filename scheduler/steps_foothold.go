@@ -143,6 +143,7 @@ func (f *footholds) keep(x *stepRecord) {
 func (f *footholds) loaded() {
 	for _, x := range f.steps.loops {
 		f.keep(x)
+		f.countSprinters(x)
 	}
 }
 
@@ -183,15 +184,10 @@ func (f *footholds) followCommand(c Command, at moment) {
 	}
 }
 
-// runsWithoutTasks reports whether the workers run the rounds of a loop although the log has no task of it.
-func (x *stepRecord) runsWithoutTasks() bool {
-	return x.stretch.phase == drafting && x.live == 0 && x.refusal == ""
-}
-
 // isUnderWay reports whether a loop has seats, or could get some. The cells of its first round wait
 // like single tasks, so all of them must have started.
 func (f *footholds) isUnderWay(x *stepRecord) bool {
-	if len(x.foothold.seats) > 0 || x.runsWithoutTasks() {
+	if len(x.foothold.seats) > 0 || x.stretch.isIn(sprinting) {
 		return true
 	}
 	used := f.placement.UsedBy(x.asTenant())
@@ -243,7 +239,7 @@ func (f *footholds) review(x *stepRecord, at moment) {
 		f.divide(d, at)
 		x.foothold.idleSince = idleSince
 	default:
-		f.set(x, foothold{reviewed: at.now, mustLeave: x.runsWithoutTasks()})
+		f.set(x, foothold{reviewed: at.now, mustLeave: x.stretch.isIn(sprinting)})
 	}
 }
 

@@ -119,9 +119,9 @@ func (f *footholds) admitsGroup(x *stepRecord, probe *TaskRecord) func(*Worker) 
 }
 
 // isWorking reports whether a worker can be running the loop. A task that waits on its worker behind
-// other work does not count.
+// other work does not count. A sprint has no tasks, and runs unless other work fills one of its workers.
 func (d *division) isWorking() bool {
-	if d.loop.runsWithoutTasks() {
+	if d.loop.stretch.isIn(sprinting) {
 		return !slices.ContainsFunc(d.sites, func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 })
 	}
 	return d.runs
