@@ -195,6 +195,7 @@ func (s *State) endDraftedRound(x *stepRecord) {
 		}
 		return
 	}
+	x.wave = max(x.wave, h.sprint.wave) // the next layout asks whether the round has sent messages
 	h.sprint = sprint{}
 	h.pace.stopClock(s.Clock, &h.pace.round)
 	cause := h.wanted
