@@ -109,7 +109,8 @@ func IsShutOutByShares(s *State, t *TaskRecord) (isShutOut bool) {
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
 func WaitsForItsHolder(s *State, t *TaskRecord) bool {
 	x := s.steps.stretchOf(t)
-	return s.DraftOf(t).Count > 0 || (x != nil && x.foothold.seatOn(t.Worker).usable > 0)
+	isLaidOut := x != nil && x.foothold.seatOn(t.Worker).usable > 0 && t.Attempt <= maxStays
+	return s.DraftOf(t).Count > 0 || isLaidOut
 }
 
 // IsQueuePaused reports whether the queue of a submission is paused.

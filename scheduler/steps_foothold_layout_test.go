@@ -108,7 +108,7 @@ func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
 // beginRing runs a ring with a long interval into its first stretch.
 func beginRing(t *testing.T, level uint64, x simulation, slots ...uint32) *sharedFarm {
 	f := newSharedFarm(t, level, slots...)
-	f.hasRing, x.every = true, hour
+	f.hasRing, x.every, x.sprints = true, hour, true
 	f.openLoop("l", x, 0)
 	f.takes["l"] = 2 * millisecond
 	f.run(second / 5)
@@ -120,6 +120,7 @@ func (f *sharedFarm) store() {
 	f.wait(hour)
 	clear(f.ends)
 	clear(f.arrived)
+	f.endSprints()
 	f.run(second / 5)
 }
 
@@ -186,6 +187,28 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 			f.wantLayout(x.want)
 		})
 	}
+}
+
+// The last round of a sprint has sent messages, although the log has seen none.
+func TestLargeMembersOfASprintGetNewBlocks(t *testing.T) {
+	f := beginRing(t, keptSeats, simulation{members: 12, bytes: 300 << 10}, 1, 1)
+	f.wantLayout("000000111111")
+	f.join("w2", 1)
+	f.run(spreadAfter + second)
+	f.wantLayout("000011112222")
+}
+
+func TestLayoutLeavesASickWorkerOut(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1, 1)
+	f.sick = "w1"
+	f.openLoop("l", simulation{members: 40, every: hour, retries: 5, sprints: true}, 0)
+	f.run(5 * second)
+	if len(f.state.SetAsideFor(f.state.Worker("w1"))) == 0 {
+		t.Fatal("w1 is not set aside")
+	}
+	f.wantLayout(strings.Repeat("0", 20) + strings.Repeat("2", 20))
+	f.wantKept(2)
+	f.wantNoLoss()
 }
 
 func TestLayoutLeavesUnsuitableWorkersOut(t *testing.T) {

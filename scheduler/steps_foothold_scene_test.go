@@ -14,6 +14,7 @@ const returnAfter = 100 * millisecond
 
 // sharedFarm is a scene with simulated time, whose workers behave like real ones. They start their
 // tasks in the order of assignment, and return those that wait for too long, unless these have a draft.
+// It also plays the leader of sprints, see steps_foothold_sprint_test.go.
 type sharedFarm struct {
 	*scene
 	arrived, ends map[AttemptRef]int64
@@ -21,12 +22,14 @@ type sharedFarm struct {
 	busy          map[string]int64 // the time for which these have had slots
 	hasRing       bool             // each cell sends a message to the next member
 	reloads       bool             // the state is loaded again after each entry
+	sick          string           // the worker on which each attempt fails
+	sprints       map[uint64]*playedSprint
 }
 
 // newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
 func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
 	f := &sharedFarm{scene: &scene{state: mustLoad(plainRecords{}), t: t}, arrived: map[AttemptRef]int64{}, ends: map[AttemptRef]int64{},
-		takes: map[string]int64{}, busy: map[string]int64{}}
+		takes: map[string]int64{}, busy: map[string]int64{}, sprints: map[uint64]*playedSprint{}}
 	f.wait(1000 * second)
 	f.do(&RaiseLevel{level})
 	for i, n := range slots {
@@ -54,13 +57,15 @@ type simulation struct {
 	every   int64 // OpenStep.StoreEvery
 	bytes   int   // of each member
 	options *TaskOptions
+	retries uint32
+	sprints bool // otherwise the rounds of its stretches stay in the log
 }
 
 func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", position) }
 
 // openLoop begins a loop whose cells take 50 ms.
 func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
-	c := &OpenStep{ID: id, Rounds: maxRounds, StoreEvery: x.every, Task: &Submit{Kind: Run, Body: []byte("x"), Priority: priority, Options: x.options}}
+	c := &OpenStep{ID: id, Rounds: maxRounds, StoreEvery: x.every, Task: &Submit{Kind: Run, Body: []byte("x"), Priority: priority, Retries: x.retries, Options: x.options}}
 	state := Delta{Put: []Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
 	for i := range x.members {
 		c.Group = append(c.Group, memberOf(id, i))
@@ -69,6 +74,9 @@ func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
 	}
 	f.takes[id] = 50 * millisecond
 	f.do(c)
+	if !x.sprints {
+		KeepInLog(f.state, c)
+	}
 }
 
 // openMap submits the job "map". options can be nil.
@@ -98,10 +106,16 @@ func workOf(t *TaskRecord) string {
 }
 
 func (f *sharedFarm) durationOf(t *TaskRecord) int64 {
-	if t.link() != nil && (!t.isCell() || f.state.DraftOf(t).Stores) {
+	if t.link() != nil && !f.runsCell(t) {
 		return millisecond
 	}
 	return f.takes[workOf(t)]
+}
+
+// runsCell reports whether a task runs the code of a loop.
+func (f *sharedFarm) runsCell(t *TaskRecord) bool {
+	x := f.state.steps.of(t)
+	return t.isCell() && !f.state.DraftOf(t).Stores && !x.opensSprint(t) && !x.reportsSprint(t)
 }
 
 func refOf(t *TaskRecord) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
@@ -119,19 +133,41 @@ func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
 			queued = append(queued, t)
 		}
 	}
+	calls, free := f.callsOn(w), int(w.Slots)-len(running)
+	take := func(asked resources.Amounts) bool {
+		if free <= 0 || !used.Fits(w.Offer.Amounts, int(w.Slots), asked) {
+			return false
+		}
+		free--
+		used.Add(asked)
+		return true
+	}
+	for _, c := range calls {
+		if c.ends != 0 {
+			take(c.asked)
+		}
+	}
+	startCallsBefore := func(arrival int64) {
+		for _, c := range calls {
+			if c.ends == 0 && c.arrived < arrival && take(c.asked) {
+				c.ends = f.now + c.takes
+			}
+		}
+	}
 	for _, t := range queued {
 		if f.arrived[refOf(t)] == 0 {
 			f.arrived[refOf(t)] = f.now
 		}
-		switch asked := t.requirement().Amounts; {
-		case len(running) < int(w.Slots) && used.Fits(w.Offer.Amounts, int(w.Slots), asked):
+		startCallsBefore(f.arrived[refOf(t)])
+		switch {
+		case take(t.requirement().Amounts):
 			f.ends[refOf(t)] = f.now + f.durationOf(t)
 			running = append(running, t)
-			used.Add(asked)
-		case f.state.DraftOf(t).Count == 0:
+		case f.state.DraftOf(t).Count == 0 && !f.state.steps.of(t).opensSprint(t):
 			waiting = append(waiting, t)
 		}
 	}
+	startCallsBefore(f.now + 1)
 	return running, waiting
 }
 
@@ -143,7 +179,7 @@ func (f *sharedFarm) success(t *TaskRecord) *Complete {
 	if n := f.state.namespaces.get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
-	if x := f.state.steps.of(t); f.hasRing && t.isCell() && !d.Stores {
+	if x := f.state.steps.of(t); f.hasRing && f.runsCell(t) {
 		next := x.group[(x.positions[t.Namespace]+1)%len(x.group)]
 		c.Submits = []*Submit{{ID: t.ID + "/0", Namespace: next, Kind: Run, Body: []byte("halo")}}
 	}
@@ -154,6 +190,7 @@ func (f *sharedFarm) success(t *TaskRecord) *Complete {
 func (f *sharedFarm) run(duration int64) {
 	f.t.Helper()
 	for end := f.now + duration; f.now < end; {
+		f.leadSprints()
 		next := end
 		if at := f.state.NextDeadline(); at != 0 {
 			next = min(next, max(at, f.now))
@@ -169,8 +206,16 @@ func (f *sharedFarm) run(duration int64) {
 		for _, t := range waiting {
 			next = min(next, f.arrived[refOf(t)]+returnAfter)
 		}
+		needsEntry := true
+		if at := f.nextEventOfSprints(); at < next {
+			next, needsEntry = at, false
+		}
 		for _, t := range running {
 			f.busy[workOf(t)] += next - f.now
+		}
+		if !needsEntry {
+			f.now = next
+			continue
 		}
 		f.wait(next - f.now)
 		f.report(running, waiting)
@@ -190,7 +235,11 @@ func (f *sharedFarm) report(running, waiting []*TaskRecord) {
 		}
 	}
 	for _, t := range running {
-		if t.State == Running && f.ends[refOf(t)] == f.now {
+		switch {
+		case t.State != Running || f.ends[refOf(t)] != f.now:
+		case t.Worker == f.sick:
+			f.do(asFailure(f.success(t)))
+		default:
 			f.do(f.success(t))
 		}
 	}
@@ -201,12 +250,12 @@ func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) 
 	f.t.Helper()
 	rounds, slots = map[string]float64{}, map[string]float64{}
 	for _, x := range f.state.steps.loops {
-		rounds[x.id] = -float64(x.round)
+		rounds[x.id] = -float64(f.roundOf(x))
 	}
 	clear(f.busy)
 	f.run(duration)
 	for _, x := range f.state.steps.loops {
-		rounds[x.id] += float64(x.round)
+		rounds[x.id] += float64(f.roundOf(x))
 	}
 	for work, busy := range f.busy {
 		slots[work] = float64(busy) / float64(duration)

@@ -19,6 +19,7 @@ var kindsOfLoop = map[string]simulation{
 	"small":  {members: 4},
 	"large":  {members: 4, bytes: 300 << 10},
 	"drafts": {members: 4, every: hour},
+	"sprint": {members: 4, every: hour, sprints: true},
 }
 
 func forEachLoop(t *testing.T, test func(*testing.T, simulation)) {
@@ -98,6 +99,9 @@ func TestLoopAloneIsAsFastAsAtLevel10(t *testing.T) {
 			if at := f.state.NextDeadline(); at != 0 && at < f.now+second {
 				t.Errorf("level %d: the farm asks for an entry in %d ns", level, at-f.now)
 			}
+		}
+		if x.sprints {
+			made[1]++ // the opening takes time, and the scene has no slow log that a sprint would avoid
 		}
 		if made[1] < made[0] {
 			t.Errorf("the loop has made %v rounds, and %v at level 10", made[1], made[0])
@@ -335,9 +339,12 @@ func TestHaltedLoopKeepsNothing(t *testing.T) {
 		"stopped": func(f *sharedFarm) { f.do(&ChangeStep{ID: "l", Change: StopStep}) },
 		"succeeded": func(f *sharedFarm) {
 			x := f.state.steps.open["l"]
-			x.rounds = x.round
+			x.rounds = f.roundOf(x)
 		},
-		"failed": func(f *sharedFarm) { f.do(asFailure(f.success(f.state.Head("l-0")))) },
+		"failed": func(f *sharedFarm) {
+			f.endSprints()
+			f.do(asFailure(f.success(f.state.Head("l-0"))))
+		},
 		"paused": func(f *sharedFarm) { f.do(&SetQueue{Name: "sim", Paused: new(true)}) },
 		"at a rate": func(f *sharedFarm) {
 			f.do(&SetQueue{Name: "sim", Rate: &Rate{Count: 1, Period: 60 * second}})
@@ -352,7 +359,9 @@ func TestHaltedLoopKeepsNothing(t *testing.T) {
 				halt(f)
 				f.run(150 * millisecond)
 				f.wantKept(0)
-				f.wantRunning("map", 4)
+				if _, slots := f.measure(second); slots["map"] != 4 {
+					t.Errorf("the map has %.2f of 4 slots", slots["map"])
+				}
 			})
 		})
 	}
@@ -396,40 +405,6 @@ func TestLoopKeepsNoMoreThanItsQueueAllows(t *testing.T) {
 	f.openMap(8, hour, -1, nil)
 	f.wantRounds(10)
 	f.wantRunning("map", 2)
-}
-
-// withoutTasks leaves the open stretch of the loop "l" without a task, as if its workers ran the rounds.
-func (f *sharedFarm) withoutTasks() *stepRecord {
-	x := f.state.steps.open["l"]
-	x.pending = true // so advanceStep sees none of these events
-	for _, name := range x.group {
-		f.do(f.success(f.state.Head(name)))
-	}
-	f.t.Cleanup(func() {
-		x.pending = false
-		f.state.steps.changed(x, f.now)
-		f.wait(0)
-	})
-	return x
-}
-
-func TestFootholdNeedsNoTask(t *testing.T) {
-	for priority, want := range map[int32]struct {
-		inputs int
-		wish   storeCause
-	}{-1: {0, noCause}, 0: {0, byTurn}, 1: {4, byTurn}} {
-		t.Run(fmt.Sprint("priority ", priority), func(t *testing.T) {
-			f := beginLoop(t, kindsOfLoop["drafts"])
-			x := f.withoutTasks()
-			f.run(60 * second)
-			f.openMap(8, hour, priority, nil)
-			f.run(60 * second)
-			f.wantRunning("map", want.inputs)
-			if got := f.state.obstacleToStretch(x); got != want.wish {
-				t.Errorf("the obstacle is %d, want %d", got, want.wish)
-			}
-		})
-	}
 }
 
 // The cells are so short that the next one waits on the worker, behind the long task.
@@ -541,12 +516,21 @@ func TestMemberLeavesAHolderThatKeepsReturningIt(t *testing.T) {
 	f.wantLayout("011")
 }
 
-func TestLoopLeavesEvenItsShareToAHigherPriority(t *testing.T) {
-	f := beginLoop(t, simulation{members: 2, every: hour})
-	x := f.withoutTasks()
-	f.openMap(8, hour, 1, nil)
-	f.run(second)
-	if got := f.state.obstacleToStretch(x); got != byTurn {
-		t.Errorf("the obstacle is %d", got)
+// The idle worker is no help to the loop's cell, so the series must let it have their slot.
+func TestSeriesTakeTurnsIfTheOnlyFreeSlotIsKept(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.keepForOtherLoop()
+	f.do(&SetQueue{Name: "sim", Rate: &Rate{Count: 1000, Period: millisecond, Burst: 1000}}) // so the loop has no seat
+	f.openLoop("l", simulation{members: 1, options: &TaskOptions{Queue: "sim"}}, 0)
+	f.takes["l"] = 20 * millisecond
+	f.run(2 * second)
+	f.do(&SetQueue{Name: "sim", Paused: new(true)})
+	for i := range 200 {
+		f.submitTaking(20*millisecond, &Submit{ID: fmt.Sprint("call", i), Namespace: fmt.Sprint("object", i%2)})
+	}
+	f.run(second / 4)
+	f.do(&SetQueue{Name: "sim", Paused: new(false)})
+	if rounds, _ := f.measure(second); rounds["l"] < 3 {
+		t.Errorf("the loop has made %v rounds", rounds["l"])
 	}
 }

@@ -1,0 +1,255 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"testing"
+
+	"farm/internal/resources"
+)
+
+// A sharedFarm runs sprints as the leader and the workers do. Their calls take slots of which the state
+// knows nothing, and the log gets an entry only twice a second.
+
+const (
+	tellsEvery    = second / 2
+	returnsWaveIn = 5 * second
+)
+
+type playedSprint struct {
+	round, wave       uint64
+	waveBegan, toldAt int64
+	calls             []*playedCall // of the wave, until they end
+}
+
+type playedCall struct {
+	on                   *Worker
+	asked                resources.Amounts
+	takes, arrived, ends int64 // ends is 0 while it waits
+}
+
+func (f *sharedFarm) playedSprints() (list []*playedSprint) {
+	for _, number := range slices.Sorted(maps.Keys(f.sprints)) {
+		list = append(list, f.sprints[number])
+	}
+	return list
+}
+
+// callsOn returns the calls of a worker in the order of their arrival.
+func (f *sharedFarm) callsOn(w *Worker) (calls []*playedCall) {
+	for _, p := range f.playedSprints() {
+		for _, c := range p.calls {
+			if c.on.ID == w.ID {
+				calls = append(calls, c)
+			}
+		}
+	}
+	slices.SortStableFunc(calls, func(a, b *playedCall) int { return int(a.arrived - b.arrived) })
+	return calls
+}
+
+func (f *sharedFarm) nextEventOfSprints() int64 {
+	next := int64(math.MaxInt64)
+	for _, p := range f.sprints {
+		next = min(next, p.waveBegan+returnsWaveIn)
+		for _, c := range p.calls {
+			if c.ends != 0 {
+				next = min(next, c.ends)
+			}
+		}
+	}
+	return next
+}
+
+// roundOf returns the round that a loop runs, which the log may not know yet.
+func (f *sharedFarm) roundOf(x *stepRecord) uint64 {
+	if p := f.sprints[x.stretch.sprint.number]; p != nil {
+		return p.round
+	}
+	return x.round
+}
+
+// leadSprints begins, continues and ends the sprints.
+func (f *sharedFarm) leadSprints() {
+	f.t.Helper()
+	for _, v := range f.state.Sprints(f.now) {
+		switch p := f.sprints[v.Number]; {
+		case v.Ended:
+		case v.Lost != "":
+			f.t.Fatal(v.Lost)
+		case p == nil:
+			f.sprints[v.Number] = &playedSprint{round: v.Round, toldAt: f.now}
+			f.sendWave(v)
+		default:
+			f.leadSprint(v, p)
+		}
+	}
+}
+
+func (f *sharedFarm) leadSprint(v SprintInfo, p *playedSprint) {
+	f.t.Helper()
+	p.calls = slices.DeleteFunc(p.calls, func(c *playedCall) bool { return c.ends != 0 && c.ends <= f.now })
+	isLastRound := v.EndsWithRound || p.round >= v.Last || f.now >= v.Until
+	switch {
+	case len(p.calls) > 0 && f.now < p.waveBegan+returnsWaveIn:
+	case len(p.calls) > 0, v.EndsWithWave:
+		f.tell(v, &SprintEnd{Wave: p.wave})
+	case f.hasRing && p.wave == 0:
+		p.wave++
+		f.sendWave(v)
+	case isLastRound:
+		f.tell(v, &SprintEnd{Wave: p.wave})
+	default:
+		p.round, p.wave = p.round+1, 0
+		f.sendWave(v)
+		if f.now >= p.toldAt+tellsEvery {
+			f.tell(v, nil)
+		}
+	}
+}
+
+func (f *sharedFarm) sendWave(v SprintInfo) {
+	p, takes := f.sprints[v.Number], f.takes[v.Loop]
+	if p.wave > 0 {
+		takes = millisecond
+	}
+	p.waveBegan = f.now
+	asked := f.state.steps.open[v.Loop].task.Options.Requires.forPlacement().Amounts
+	for _, name := range v.Group {
+		p.calls = append(p.calls, &playedCall{on: f.state.holders.of(name), asked: asked, takes: takes, arrived: f.now})
+	}
+}
+
+// tell writes the round of a sprint into the log, and its end unless that is nil.
+func (f *sharedFarm) tell(v SprintInfo, end *SprintEnd) {
+	f.t.Helper()
+	p := f.sprints[v.Number]
+	p.toldAt = f.now
+	f.wait(0)
+	f.do(&AdvanceSprint{Loop: v.Loop, Sprint: v.Number, Serial: v.Told + 1, Round: p.round, End: end})
+	if end != nil {
+		delete(f.sprints, v.Number)
+	}
+}
+
+// endSprints returns the present waves to the log.
+func (f *sharedFarm) endSprints() {
+	f.t.Helper()
+	f.leadSprints()
+	for _, v := range f.state.Sprints(f.now) {
+		if p := f.sprints[v.Number]; p != nil {
+			f.tell(v, &SprintEnd{Wave: p.wave})
+		}
+	}
+}
+
+// sprintsIn lets some time pass, and returns the numbers of the stretches and sprints that the loop "l" begins.
+func (f *sharedFarm) sprintsIn(duration int64) (stretches, sprints int) {
+	f.t.Helper()
+	for end := f.now + duration; f.now < end; {
+		before := f.state.steps.open["l"].stretch
+		f.run(20 * millisecond)
+		h := &f.state.steps.open["l"].stretch
+		if h.number != before.number {
+			stretches++
+		}
+		if h.sprint.number != before.sprint.number && h.sprint.number != 0 {
+			sprints++
+		}
+	}
+	return stretches, sprints
+}
+
+func (f *sharedFarm) wantStretchesIn(duration int64, want int) {
+	f.t.Helper()
+	if stretches, sprints := f.sprintsIn(duration); stretches != want || sprints != want {
+		f.t.Errorf("the loop has begun %d stretches and %d sprints, want %d", stretches, sprints, want)
+	}
+	if len(f.sprints) != 1 {
+		f.t.Errorf("%d loops sprint", len(f.sprints))
+	}
+}
+
+func TestSprintStoresOnceForEachChange(t *testing.T) {
+	for name, x := range map[string]struct {
+		priority  int32
+		stretches int
+		beside    string // the layout beside the map
+		after     string
+	}{
+		"lower priority": {-1, 0, "00112233", "00112233"},
+		"equal priority": {0, 1, "00001111", "00221133"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := beginLoop(t, simulation{members: 8, every: hour, sprints: true})
+			f.wantStretchesIn(2*spreadAfter, 0)
+			f.wantKept(4)
+			f.openMap(40, 4*second, x.priority, nil)
+			f.wantStretchesIn(2*spreadAfter, x.stretches)
+			f.wantLayout(x.beside)
+			f.wantStretchesIn(2*spreadAfter, x.stretches) // the map ends
+			f.wantLayout(x.after)
+			f.wantNoLoss()
+		})
+	}
+}
+
+func TestSprintSpreadsToJoiningWorkers(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1)
+	f.openLoop("l", simulation{members: 6, every: hour, sprints: true}, 0)
+	f.run(second)
+	f.join("w1", 1)
+	f.join("w2", 1)
+	f.wantStretchesIn(3*spreadAfter, 1)
+	f.wantLayout("001122")
+}
+
+func TestLongCallsKeepTheirSeats(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		x.members = 8
+		f := beginLoop(t, x)
+		f.openMap(8, hour, -1, nil)
+		for _, takes := range []int64{second - 1, 2 * second, 10 * second} {
+			f.takes["l"] = takes
+			f.run(60 * second)
+			f.wantKept(4)
+			f.wantRunning("map", 0)
+		}
+	})
+}
+
+func TestSprintLeavesEvenItsShareToAHigherPriority(t *testing.T) {
+	f := beginLoop(t, simulation{members: 2, every: hour, sprints: true})
+	f.openMap(8, hour, 1, nil)
+	f.run(second)
+	f.wantRunning("map", 4)
+	if list := f.state.Sprints(f.now); len(list) != 1 || !list[0].EndsWithRound {
+		t.Errorf("the sprints are %+v", list)
+	}
+}
+
+func TestSprintKeepsItsWorkersBusy(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 2, 4)
+	wantBusy := func(want string) {
+		t.Helper()
+		for range 2 {
+			if got := fmt.Sprint(f.state.Worker("w0").Busy(), f.state.Worker("w1").Busy()); got != want {
+				t.Errorf("the workers have %s busy slots, want %s", got, want)
+			}
+			f.reload()
+		}
+	}
+	f.openLoop("l", simulation{members: 3, every: hour, sprints: true}, 0)
+	f.run(second)
+	f.wantLayout("110")
+	wantBusy("1 2")
+	f.submitTaking(hour, &Submit{ID: "other"})
+	wantBusy("1 3")
+	f.do(&ChangeStep{ID: "l", Change: StopStep})
+	f.run(second)
+	if got := f.state.Worker("w0").Busy() + f.state.Worker("w1").Busy(); got != 1 {
+		t.Errorf("%d slots are busy after the stop", got)
+	}
+}
