@@ -131,6 +131,9 @@ func (s *stretchRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) 
 			return err
 		}
 	}
+	if err := s.awaitSprint(ctx); err != nil {
+		return err
+	}
 	if _, err := s.farm.StopLoop(ctx, s.task.ID); err != nil {
 		return err
 	}
@@ -220,6 +223,9 @@ func (s *stretchRun) awaitStore(ctx context.Context) error {
 // the same stretch was open before and after it.
 func (s *stretchRun) compareAhead(ctx context.Context) error {
 	if err := s.start(ctx, endlessRounds, longStretch); err != nil {
+		return err
+	}
+	if err := s.awaitSprint(ctx); err != nil {
 		return err
 	}
 	return s.await(ctx, "stays ahead of its namespaces while they are read", func(before *tasks.Loop) bool {

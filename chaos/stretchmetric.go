@@ -1,0 +1,71 @@
+package chaos
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"strconv"
+
+	"farm/tasks"
+)
+
+// sprintedSeries finds the rounds that have run in the memory of a node while it was the leader.
+var sprintedSeries = regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} (\S+)$`)
+
+// awaitSprint waits until a further round has run in the memory of the leader. Without this check, the
+// scenarios would also pass if all rounds were tasks.
+func (s *stretchRun) awaitSprint(ctx context.Context) error {
+	last := map[*node]float64{} // the count falls when a node restarts
+	return s.await(ctx, "runs rounds in the memory of the leader", func(*tasks.Loop) bool {
+		for _, n := range s.x.cluster.running() {
+			count, hasAnswered := s.x.cluster.sprintedRounds(ctx, n)
+			if !hasAnswered {
+				continue
+			}
+			if before, isKnown := last[n]; isKnown && count > before {
+				return true
+			}
+			last[n] = count
+		}
+		return false
+	})
+}
+
+// sprintedRounds returns the value of sprintedSeries on a node, and reports whether the node has answered.
+func (c *cluster) sprintedRounds(ctx context.Context, n *node) (float64, bool) {
+	match := sprintedSeries.FindSubmatch(c.metrics(ctx, n))
+	if match == nil {
+		return 0, false
+	}
+	count, err := strconv.ParseFloat(string(match[1]), 64)
+	return count, err == nil
+}
+
+// metrics returns the metrics of a node, or nil if it does not answer.
+func (c *cluster) metrics(ctx context.Context, n *node) []byte {
+	log, _ := os.ReadFile(c.logPath(n)) // a missing log has no address
+	starts := webAddress.FindAllSubmatch(log, -1)
+	if len(starts) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(starts[len(starts)-1][1])+"/metrics", nil)
+	if err != nil {
+		return nil
+	}
+	request.Header.Set("Authorization", "Bearer "+c.token.Text())
+	request.Close = true
+	r, err := (&http.Client{Transport: &http.Transport{}}).Do(request) // without a proxy
+	if err != nil {
+		return nil
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil
+	}
+	return text
+}
