@@ -29,6 +29,7 @@ type draft struct {
 	tasks   uint64          // that have succeeded in it
 	changed map[string]bool // keys that it has put or deleted; true if the committed version has the key
 	keeper  Process         // has changes that the items lack; can be nil
+	hasRun  bool            // it has had another attempt than the one that opens a sprint
 	encodes bool            // a keeper had to encode early, so no process keeps changes again
 	storing bool            // its keeper has encoded for the store, which is yet to be reported
 	stored  bool            // its changes are reported; only a later task shows that they are committed
@@ -214,6 +215,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 		d.tasks++
 	}
 	d.keeper, d.used = nil, t.now
+	d.hasRun = d.hasRun || a.opens == 0
 	if r.Kept {
 		d.keeper = r.Process
 		ns.memory.record(r, keeper == nil)

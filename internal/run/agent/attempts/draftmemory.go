@@ -91,14 +91,14 @@ type draftMemory struct {
 	lostBecause string
 }
 
-// AwaitsDraft reports whether a large namespace is between two stretches of its loop. The tracker then
-// counts the memory of its process and evicts the namespace if necessary, so an executor need not.
-// The namespace can be nil.
+// AwaitsDraft reports whether a large namespace is between the calls of two stretches of its loop. The
+// tracker then counts the memory of its process and evicts the namespace if necessary, so an executor
+// need not. The namespace can be nil.
 func (ns *CachedNamespace) AwaitsDraft() bool {
 	if !ns.IsLargeDraft() || !ns.inStretches() || ns.Items == nil {
 		return false
 	}
-	return !ns.hasOpenDraft() || ns.draft.storing
+	return !ns.hasOpenDraft() || ns.draft.storing || !ns.draft.hasRun
 }
 
 // IsLargeDraft reports whether a namespace, which can be nil, has at least LargeDraftBytes.

@@ -790,3 +790,19 @@ func BenchmarkShuffle(b *testing.B) {
 		first, w.answers = w.batch(wave.Run, round+1, 0), nil
 	}
 }
+
+// Otherwise an executor could end the process of the last stretch, and each stretch would load all variables again.
+func TestLargeMemberAwaitsItsDraftUntilItsFirstCall(t *testing.T) {
+	w := newSprintWorker(t, 1, 0)
+	w.open(5)
+	ns := w.namespaces["c0"]
+	ns.ItemBytes = LargeDraftBytes
+	if !ns.AwaitsDraft() {
+		t.Error("the opening task takes the protection from the process")
+	}
+	w.tell(w.firstBatch(5))
+	w.endCall(w.startCall(), nil)
+	if ns.AwaitsDraft() {
+		t.Error("a process that keeps nothing stays protected")
+	}
+}
