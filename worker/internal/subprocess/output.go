@@ -223,7 +223,9 @@ var tracedMark = []byte(" gp=")
 
 // countTraced counts the goroutine whose stack begins in a line of standard error.
 func (r *Output) countTraced(c *Capture, line []byte) {
-	if r.OnLongTrace == nil || c.crashMessage == nil || !bytes.Contains(line, tracedMark) {
+	// A panic prints only one stack. But a cell can log a panic that it has recovered, and then print any text.
+	isFatal := c.crashMessage != nil && !bytes.HasPrefix(c.crashMessage, panicPrefix)
+	if r.OnLongTrace == nil || !isFatal || !bytes.Contains(line, tracedMark) {
 		return
 	}
 	c.traced++

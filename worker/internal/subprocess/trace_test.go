@@ -18,6 +18,7 @@ func TestLongTraceEndsTheChild(t *testing.T) {
 		{crash + strings.Repeat(stack, maxTraced-1), 0},
 		{crash + strings.Repeat("a line of the cell\n", 3*maxTraced), 0},
 		{strings.Repeat(stack, 3*maxTraced), 0},
+		{"recovered a panic: singular matrix\n" + strings.Repeat("step 7 gp=0.5\n", 3*maxTraced), 0},
 	} {
 		kills := 0
 		r := &Output{limit: 1 << 10, OnLongTrace: func() { kills++ }, send: func(bool, int64, []byte) {}}
