@@ -26,9 +26,26 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	if err != nil {
 		return schema.Binding{}, err
 	}
-	kept := findKeepable(scope, r)
+	keepables := findKeepable(scope, r)
+	binding, err := bindFitting(items, r, keepables)
+	isInstance := func(k keepable) bool { return k.instance != "" }
+	if err == nil || !slices.ContainsFunc(keepables, isInstance) {
+		return binding, err
+	}
+	// A cell may be unable to name an instance, for example because its generic type has a narrower constraint.
+	if plain, plainErr := bindFitting(items, r, slices.DeleteFunc(keepables, isInstance)); plainErr == nil {
+		return plain, nil
+	}
+	return binding, err
+}
+
+// bindFitting is Bind with the declarations of the namespace that may stay. It keeps those that the values of the program fit.
+func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Binding, error) {
 	binding, err := bindKeeping(items, r, kept, kept)
 	if err == nil || len(kept) == 0 {
+		return binding, err
+	}
+	if binding, err := bindKeeping(items, r, kept, nil); err != nil { // the values are not the cause
 		return binding, err
 	}
 	misfits := func(k keepable) bool {

@@ -92,3 +92,18 @@ func TestMethodNamesTheGenericTypeThatItReplaces(t *testing.T) {
 	m.call("Step", "")
 	m.cell("var h Series[float32] = Heights; len(h.Values)", "3")
 }
+
+func TestOtherRefusalBlamesNoKeptType(t *testing.T) {
+	m := newModel(t, forcesOfCell, totalOfCell, seriesOfCell, "func Marks() {}")
+	info := m.try("Step")
+	m.expectFailure(info, "compile", "already uses the name of the field Marks")
+	if text := info.Err().Error(); strings.Contains(text, "Force") || strings.Contains(text, "Series") {
+		t.Errorf("the advice is wrong: %s", text)
+	}
+}
+
+func TestNarrowGenericTypeCostsNoInterface(t *testing.T) {
+	m := newModel(t, forcesOfCell, totalOfCell, "type Series[T ~float32] struct{ Values []T }")
+	m.call("Step", "the type Series_uint8, which has no methods")
+	m.cell("total()", "11")
+}
