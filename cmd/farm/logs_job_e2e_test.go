@@ -26,4 +26,8 @@ func Talk(n int) int { if n != 2 { fmt.Println("input", n) }; if n == 3 { panic(
 	f.want(0, "input 1\ninput 3\ninput 4\n", "task talk.2, failed: ", "logs", "talk")
 	f.want(0, `{"id":"talk.1",`, "", "logs", "--json", "talk")
 	f.want(1, "", "not found", "logs", "silence")
+
+	f.want(0, "4\n5\n", "", "map", "--id", "part", "--chunk", "1", "--grid", "n=4..5", "--call", "Talk", source)
+	f.want(0, "", "", "task", "remove", "--force", "part.0")
+	f.want(0, "input 5\n", "lacks 1 of the 2 tasks of job part", "logs", "part")
 }

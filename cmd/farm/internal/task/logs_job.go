@@ -49,6 +49,7 @@ type jobLogs struct {
 
 	since     time.Time       // the latest end so far
 	known     map[string]bool // the tasks with that end; further tasks can end at the same time
+	found     uint64          // the number of tasks so far
 	hasOutput bool
 }
 
@@ -74,7 +75,9 @@ func (l *jobLogs) print(ctx context.Context, j *tasks.Job, follow bool) (err err
 			return err
 		}
 	}
-	if !l.hasOutput {
+	if l.found < j.Total {
+		l.io.Message("the output lacks %d of the %d tasks of job %s, because farm has removed them, or your token cannot read them", j.Total-l.found, j.Total, l.job)
+	} else if !l.hasOutput {
 		l.io.Message(`farm has no output of job %s; "farm job results %[1]s" prints its results`, l.job)
 	}
 	return nil
@@ -86,6 +89,7 @@ func (l *jobLogs) printEnded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	l.found += uint64(len(ended))
 	slices.SortFunc(ended, func(a, b jobTask) int { return cmp.Compare(a.order, b.order) })
 	for _, t := range ended {
 		if t.end.After(l.since) {
