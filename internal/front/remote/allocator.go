@@ -28,8 +28,6 @@ const (
 // The labels of the workers in allocations.
 const (
 	ViaLabel = "via"
-	// SSHLabel is that label with its value for the workers of --ssh.
-	SSHLabel = ViaLabel + "=ssh"
 	ViaSlurm = "slurm"
 	// OptionsLabel keeps a job out of the allocations of other jobs.
 	// The scheduler knows this name, see its file task_allocation.go.

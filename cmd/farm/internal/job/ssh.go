@@ -19,8 +19,11 @@ import (
 	"farm/tasks"
 )
 
+// sshLabel is the label of the workers that a job starts.
+const sshLabel = "via=ssh"
+
 func sshFlag(hosts *[]string) cli.Flag {
-	return cmdline.SSHFlag("also work on `HOSTS` while this command runs, such as lab1,me@gpu7; with --label "+remote.SSHLabel+" only there", hosts)
+	return cmdline.SSHFlag("also work on `HOSTS` while this command runs, such as lab1,me@gpu7; with --label "+sshLabel+" only there", hosts)
 }
 
 // hasFleet reports whether the command starts workers on other machines.
@@ -40,7 +43,7 @@ func (a *actions) fleetConfig(o *jobOptions, labels ...string) remote.Config {
 
 // startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.
 func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *jobOptions) (*remote.Fleet, error) {
-	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(o, remote.SSHLabel))
+	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(o, sshLabel))
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +55,7 @@ func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *j
 		return nil, err
 	}
 	if gaveUp {
-		a.io.Message("the hosts of --ssh make no progress, so the job begins without them; with --label %s it runs only there", remote.SSHLabel)
+		a.io.Message("the hosts of --ssh make no progress, so the job begins without them; with --label %s it runs only there", sshLabel)
 	}
 	a.fleet = fleet
 	return fleet, nil

@@ -116,26 +116,21 @@ func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
 	cfg.Slurm.OnlyCommands = slices.Equal(allowed, []kinds.Name{kinds.Command})
 }
 
-// addSSH gives the workers of --ssh the defaults that they have in "farm run --ssh".
-func (o *workerOptions) addSSH(c *cli.Context, cfg *remote.Config) {
-	if _, has := o.labels[remote.ViaLabel]; !has {
-		cfg.Flags = append(cfg.Flags, "--label="+remote.SSHLabel)
-	}
-	if !c.IsSet("log-level") && !c.IsSet("log-format") {
-		cfg.Flags = append(cfg.Flags, "--log-level=warn")
-	}
+// printsMessages reports whether a person watches the command, and has not asked for a log. The notices about the hosts
+// are then plain messages, as in "farm run --ssh". A file or a pipe gets the log, because a script may read it.
+func printsMessages(c *cli.Context, s *console.Streams) bool {
+	return s.ErrTerm && !c.IsSet("log-format")
 }
 
-// notifier returns the function that shows the notices about the hosts. They are plain messages, as
-// in "farm run --ssh", unless the user has chosen a format for the log.
-func (o *workerOptions) notifier(c *cli.Context) func(remote.Notice) {
-	isLog := c.IsSet("log-format")
-	return func(n remote.Notice) {
-		if isLog {
-			o.log.Log(c.Context, n.Level, n.String())
-		} else if o.log.Enabled(c.Context, n.Level) {
+// useMessages lets a fleet print plain messages. Its workers then report only warnings, unless the user has chosen a level.
+func (o *workerOptions) useMessages(c *cli.Context, cfg *remote.Config) {
+	cfg.Notify = func(n remote.Notice) {
+		if o.log.Enabled(c.Context, n.Level) {
 			fmt.Fprintf(o.logQueue, "farm: %s\n", console.Visible(n.String()))
 		}
+	}
+	if !c.IsSet("log-level") {
+		cfg.Flags = append(cfg.Flags, "--log-level=warn")
 	}
 }
 
@@ -150,12 +145,13 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	out := &lineQueue{to: a.io.Out}
 	defer out.flush()
 	cfg := remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
-		Notify: o.notifier(c),
+		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
 		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }}
 	if o.slurm.Used {
 		o.addSlurm(c, &cfg)
-	} else {
-		o.addSSH(c, &cfg)
+	}
+	if printsMessages(c, a.io) {
+		o.useMessages(c, &cfg)
 	}
 	fleet, err := remote.Start(c.Context, conn.Client, cfg)
 	if err != nil {
@@ -179,7 +175,9 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	case <-stopping.Done():
 	}
 	fleet.Drain()
-	cfg.Notify(remote.Notice{Text: "the workers take no new tasks, and end after their running attempts"})
+	if printsMessages(c, a.io) { // in a log, each worker says so
+		cfg.Notify(remote.Notice{Text: "the workers take no new tasks, and end after their running attempts"})
+	}
 	select {
 	case <-fleet.Ended():
 	case <-hurry.Done():
