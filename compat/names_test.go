@@ -48,6 +48,9 @@ var needed = map[string][]string{
 	},
 	"the metrics count the rounds and messages of loops":                   {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
 	"the leader says whether the key of a failed task has succeeded since": {"scheduler.State.KeyHasSucceeded"},
+	"a program stores a generic type under the name that cells give it": {
+		"namespace/value.Receiver.At", "namespace/value.Receiver.WithInstances",
+	},
 	"the leader tells a script that starts again about its loops": {
 		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
 	},
