@@ -85,6 +85,9 @@ func newNames(old, current map[string]*types.Package) (names []string) {
 		for _, c := range apidiff.Changes(before, p).Changes {
 			if name, isAdded := strings.CutSuffix(c.Message, ": added"); isAdded {
 				name = strings.NewReplacer("(*", "", ")", "").Replace(name)
+				if _, short, isAliased := strings.Cut(name, path+"."); isAliased { // see adoptAliased
+					name = short
+				}
 				names = append(names, strings.TrimPrefix(path, "farm/")+"."+name)
 			}
 		}
