@@ -49,6 +49,9 @@ var needed = map[string][]string{
 	},
 	"the metrics count the rounds and messages of loops":                   {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
 	"the leader says whether the key of a failed task has succeeded since": {"scheduler.State.KeyHasSucceeded"},
+	"a program stores a generic type under the name that cells give it": {
+		"namespace/value.Receiver.At", "namespace/value.Receiver.WithInstances",
+	},
 	"the leader tells a script that starts again about its loops": {
 		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
 	},
@@ -83,6 +86,9 @@ func newNames(old, current map[string]*types.Package) (names []string) {
 		for _, c := range apidiff.Changes(before, p).Changes {
 			if name, isAdded := strings.CutSuffix(c.Message, ": added"); isAdded {
 				name = strings.NewReplacer("(*", "", ")", "").Replace(name)
+				if _, short, isAliased := strings.Cut(name, path+"."); isAliased { // see adoptAliased
+					name = short
+				}
 				names = append(names, strings.TrimPrefix(path, "farm/")+"."+name)
 			}
 		}
