@@ -51,7 +51,8 @@ func (h *history) mixesLoopsAndWorkers(command Command) bool {
 	case *WorkerUp:
 		workers = c.Worker != "h" && c.Worker != "w0"
 	}
-	if (loops && h.hasOtherWorkers) || (workers && h.hasKeepingLoops) {
+	loopMeetsWorkers, workerMeetsLoops := loops && h.hasOtherWorkers, workers && h.hasKeepingLoops
+	if loopMeetsWorkers || workerMeetsLoops {
 		return true
 	}
 	h.hasKeepingLoops, h.hasOtherWorkers = h.hasKeepingLoops || loops, h.hasOtherWorkers || workers
@@ -80,7 +81,8 @@ func (h *history) submitBelowLoop(id string) bool {
 func slotsOf(h *history, worker string) []*TaskRecord {
 	return slices.DeleteFunc(h.s.Assigned(worker), func(t *TaskRecord) bool {
 		pool, _ := t.OwnSlots()
-		return pool != "" || t.Predecessor() != nil || (t.Home() != "" && h.s.Head(t.Home()) != t)
+		waitsInLine := t.Home() != "" && h.s.Head(t.Home()) != t
+		return pool != "" || t.Predecessor() != nil || waitsInLine
 	})
 }
 

@@ -111,7 +111,7 @@ func contentOf(h *history, variable [2]string) (content string, exists bool) {
 // checkChange follows a new content in a namespace. It applies if the event was a set, and nothing else.
 func (l *watchedLoop) checkChange(h *history, e *event, id, namespace string) {
 	c, submits := e.command.(*Submit)
-	isSet := submits && c.Namespace == namespace && (c.Kind == Patch || c.Kind == PatchChunks)
+	isSet := submits && c.Namespace == namespace && slices.Contains([]Kind{Patch, PatchChunks}, c.Kind)
 	if !isSet || h.s.History(namespace)[0].Task != c.ID || !slices.Contains(h.s.LoopsIn(namespace, nil), id) {
 		return
 	}

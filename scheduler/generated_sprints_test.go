@@ -193,7 +193,8 @@ func (exactModel) follow(h *history, _ *event) {
 	for position, name := range modelGroup {
 		hash := h.storedHash(position)
 		isRemoved := h.s.Namespace(name) == nil || !h.s.Namespace(name).Exists()
-		if !modelStates[position][hash] || (isBetweenRounds && !isRemoved && hash != modelHashes[x.Done][position]) {
+		missesRound := isBetweenRounds && !isRemoved && hash != modelHashes[x.Done][position]
+		if !modelStates[position][hash] || missesRound {
 			h.fail(wrongModel, "%s has the hash %d, and the loop is %+v", name, hash, x)
 		}
 	}
@@ -231,7 +232,8 @@ func (h *history) leadSprint(v SprintInfo) {
 		}
 		isLastRound := v.EndsWithRound || p.round >= v.Last || h.now >= v.Until
 		endsEarly := h.plan.has("early end of a sprint") && h.nth(i).roll("ends early", 12) == 0
-		if v.EndsWithWave || endsEarly || (isLastRound && len(p.calls) == 0) {
+		isComplete := isLastRound && len(p.calls) == 0
+		if v.EndsWithWave || endsEarly || isComplete {
 			c.End = &SprintEnd{Wave: p.wave, IsFull: endsEarly && h.roll("full", 4) == 0}
 		}
 	}

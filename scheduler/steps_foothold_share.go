@@ -168,7 +168,7 @@ func fillShare(order []*site, share int) {
 	overlap(func(*site) bool { return true })
 }
 
-// raise moves slots from those that are left to a count, until that has reached a goal.
+// raise increases a count towards a goal, and takes the slots from left.
 func raise(count *int, goal int, left *int) {
 	more := min(max(goal-*count, 0), *left)
 	*count += more

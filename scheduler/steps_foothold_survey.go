@@ -84,7 +84,10 @@ func (f *footholds) survey(x *stepRecord, at moment) *division {
 // startsTaskOf reports whether a worker has a task of a loop that follows no other task in its namespace.
 func (f *footholds) startsTaskOf(x *stepRecord, w *Worker) bool {
 	isFirst := func(t *TaskRecord) bool {
-		return t.tenant() == x.asTenant() && !t.InAdvance() && (t.Home() == "" || f.namespaces.head(t.Home()) == t)
+		if t.tenant() != x.asTenant() || t.InAdvance() {
+			return false
+		}
+		return t.Home() == "" || f.namespaces.head(t.Home()) == t
 	}
 	return w.place.IsUsedBy(x.asTenant()) && slices.ContainsFunc(w.tasks, isFirst)
 }

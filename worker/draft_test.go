@@ -223,8 +223,8 @@ func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
 	for round := 1; round <= 5; round++ {
 		c := s.run("a", `list = append(list, bytes.Repeat([]byte{2}, 8<<20))`)
 		namesLimit := strings.Contains(c.Shortage, "--memory of 64 MiB permits stretches up to 28 MiB")
-		isWrong := (round <= 2 && namesLimit) || (round == 5 && !namesLimit)
-		if c.Ending != api.Ending_SUCCESS || isWrong {
+		isEarly, isLate := round <= 2 && namesLimit, round == 5 && !namesLimit
+		if c.Ending != api.Ending_SUCCESS || isEarly || isLate {
 			t.Errorf("round %d has the report %v", round, c)
 		}
 	}

@@ -26,7 +26,8 @@ func (r *skippedRuns) nextTime(x *scheduler.Schedule, after int64) (int64, error
 	}
 	const maxOfSchedule = maxCountedRuns / 10
 	runs, at := 0, x.Next
-	for at < next && runs < maxOfSchedule && (runs == 0 || r.counted < maxCountedRuns) {
+	hasBudget := func() bool { return runs == 0 || r.counted < maxCountedRuns } // each schedule counts its first run
+	for at < next && runs < maxOfSchedule && hasBudget() {
 		if at, err = apiconv.NextTime(x, at); err != nil {
 			return 0, err
 		}

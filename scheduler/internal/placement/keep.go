@@ -27,7 +27,7 @@ type Keep struct {
 	Priority int32
 	Each     resources.Amounts // what each task of the loop asks for
 	Slots    int               // kept from lower priorities
-	Share    int               // those of them that are also kept from the same priority
+	Share    int               // the part of Slots that is also kept from the same priority
 	// Anchored keeps one slot from the same priority even if Share is 0. Other loops can plan with
 	// that slot, because this loop is ready to leave it.
 	Anchored bool

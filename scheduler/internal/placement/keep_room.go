@@ -76,7 +76,7 @@ type Room struct {
 	Vacant   int // beside the booked tasks of all other work
 	Free     int // beside these, and the idle slots that are kept from the loop
 
-	Excess int // slots that the other loops have as shares, less those of the worker
+	Excess int // by how many slots the shares of the other loops exceed the worker
 }
 
 // RoomFor returns the room for a loop whose tasks have the given priority, and ask for the given resources.

@@ -243,7 +243,9 @@ func (d *driver) release(t *modelTask) {
 	w.Exclusive = w.Exclusive && !t.alone
 	w.Busy = d.busy(w)
 	served := uint64(0)
-	if turns := t.Turns.OfOwner.Owner != "" && len(d.owners()) > 1; turns || d.fair && t.Key != "" {
+	turns := t.Turns.OfOwner.Owner != "" && len(d.owners()) > 1
+	keyTakesTurns := d.fair && t.Key != ""
+	if turns || keyTakesTurns {
 		served = d.nextOrder()
 		if turns {
 			d.served[t.Turns.OfOwner] = served

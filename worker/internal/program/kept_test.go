@@ -54,7 +54,8 @@ func (m model) try(method string) *tasks.Info {
 func (m model) call(method, notice string) {
 	m.t.Helper()
 	info := m.try(method)
-	if info.Err() != nil || !strings.Contains(info.Stderr, notice) || (notice == "" && info.Stderr != "") {
+	isNeedless := notice == "" && info.Stderr != ""
+	if info.Err() != nil || !strings.Contains(info.Stderr, notice) || isNeedless {
 		m.t.Fatalf("%s: printed %q, with the error %v; want %q", method, info.Stderr, info.Err(), notice)
 	}
 }

@@ -2,7 +2,7 @@ package runner
 
 import "farm/internal/work/wave"
 
-// Limits of the letters that follow the first one in an exchange. The next exchange sends again those that have not begun.
+// Limits of the letters that follow the first one in an exchange. A letter that has not begun waits for the next exchange.
 const (
 	maxFurther      = 1024
 	maxFurtherBytes = 1 << 20

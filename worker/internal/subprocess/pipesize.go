@@ -14,7 +14,7 @@ const (
 	maxLargePipes  = 32
 )
 
-// largePipes counts those of this process.
+// largePipes counts the enlarged pipes of this process.
 var largePipes atomic.Int32
 
 // pipeSize is what a link knows about the capacity of one pipe.

@@ -55,8 +55,8 @@ type Attempt struct {
 	// can watch its output. Its messages keep their arguments, however large, because most never enter a report.
 	InSprint bool
 	// Further has the letters that follow Work in a sprint. The executor may deliver the first ones in the same exchange
-	// with its process, and sets FurtherBegun to their number. It stops at a failure, which is therefore that of the
-	// last letter that it has begun. The timeout and all limits count for each letter.
+	// with its process, and sets FurtherBegun to their number. It stops at a failure, so only the last letter
+	// that it has begun can have failed. The timeout and all limits count for each letter.
 	Further      []wave.Letter
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own

@@ -56,7 +56,10 @@ func TestCachesThatOnlyReadsAssign(t *testing.T) {
 		}
 		got := strings.Join(warnings, "\n")
 		isWanted := strings.Contains(got, c.want) && strings.Contains(got, "shop.go:22:19: only reads such as Archive.Size")
-		if (c.want == "" && got != "") || (c.want != "" && !isWanted) {
+		if c.want == "" {
+			isWanted = got == ""
+		}
+		if !isWanted {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

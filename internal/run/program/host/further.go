@@ -44,7 +44,7 @@ func mayKeepEncoding(parameter reflect.Value) bool {
 	return !isPredeclared || t.Kind() > reflect.Complex128
 }
 
-// deliverAll makes the call of a request and those of its first further letters. It returns the last one.
+// deliverAll makes the call of a request, and then delivers its first further letters. It returns the last call.
 func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
 	began, task := time.Now(), &Task{Request: req}
 	current.Store(task)
