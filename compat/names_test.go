@@ -37,7 +37,6 @@ var needed = map[string][]string{
 	"package leases passes on why drafts do not fit into a worker":          {"scheduler.Complete.Shortage"},
 	"a drain, a stopping node and --idle-exit wait for the store of a loop": {"scheduler.State.UnstoredDrafts", "worker.Stats.HasDrafts"},
 	"the nodes name the work for which a task or a round waits":             {"scheduler.WaitReasons.OfTask", "scheduler.WaitReasons.OfRound"},
-	"the simulator takes no worker for idle whose slots a loop keeps":       {"scheduler.Worker.IsKeptFrom"},
 	"the metrics count no task of a lost stretch as cancelled":              {"scheduler.TaskRecord.IsDropped"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
 	"the leader runs the rounds of a stretch outside the log": {

@@ -39,9 +39,6 @@ type Worker struct {
 // member of a sprint counts as one.
 func (w *Worker) Busy() int { return min(w.place.Load()+len(w.sprinters), int(w.Slots)) }
 
-// IsKeptFrom reports whether a loop keeps slots of the worker from the tasks with a priority.
-func (w *Worker) IsKeptFrom(priority int32) bool { return len(w.place.LoopsKeepingFrom(priority)) > 0 }
-
 // Assigned returns the number of attempts that are assigned to the worker.
 func (w *Worker) Assigned() int { return len(w.tasks) }
 
