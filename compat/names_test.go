@@ -39,6 +39,7 @@ var needed = map[string][]string{
 	"the nodes name the work for which a task or a round waits":             {"scheduler.WaitReasons.OfTask", "scheduler.WaitReasons.OfRound"},
 	"the metrics count no task of a lost stretch as cancelled":              {"scheduler.TaskRecord.IsDropped"},
 	"the leader waits for the drafts of a silent worker":                    {"scheduler.State.StretchesOn"},
+	"the simulator tells a kept worker from an idle one":                    {"scheduler.Worker.IsKeptFrom"},
 	"the leader runs the rounds of a stretch outside the log": {
 		"scheduler.AdvanceSprint", "scheduler.SprintNote", "scheduler.SprintEnd", "scheduler.SprintInfo", "scheduler.State.Sprints",
 		"scheduler.SprintBegan", "scheduler.SprintDropped", "scheduler.Complete.Notes",

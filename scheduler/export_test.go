@@ -81,11 +81,6 @@ func SeatsOf(s *State, loop string) map[string]Seat {
 	return seats
 }
 
-// IsKeptFrom reports whether a loop keeps slots of a worker from a task.
-func IsKeptFrom(s *State, w *Worker, t *TaskRecord) bool {
-	return s.footholds.loopInTheWay(w, t) != nil
-}
-
 // IsShutOutByShares reports whether a candidate has workers, but loops with its priority have all their slots as shares.
 func IsShutOutByShares(s *State, t *TaskRecord) (isShutOut bool) {
 	for _, w := range s.workers.list {

@@ -151,7 +151,7 @@ func (u *commonTurns) couldReplace(h *history, t, started *TaskRecord) bool {
 	}
 	w := h.s.Worker(started.Worker)
 	isLacking := func(need string) bool { return !slices.Contains(w.Has, need) }
-	if IsKeptFrom(h.s, w, t) {
+	if w.IsKeptFrom(t) {
 		return false
 	}
 	suits := w.By == "" && !w.ServesHandlers() && !slices.ContainsFunc(t.Needs(), isLacking)

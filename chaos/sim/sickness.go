@@ -186,11 +186,12 @@ func (c *checker) checkAvoidance(k *expectedTask, t *scheduler.TaskRecord, worke
 		if w.ID == worker || c.health[w.ID].failures > 0 || k.failedOn[w.ID] > 0 || !c.couldRun(w, t) {
 			continue
 		}
+		isIdle := w.Assigned() == 0 && !w.IsKeptFrom(t)
 		isAside := func(a scheduler.SetAside) bool { return k.fold == "" && a.Work == "job "+k.job }
 		switch {
 		case c.remembers(k, worker):
 			c.w.fail("avoid", "task %s has just failed on %s, but runs there again instead of waiting for %s", k.id, worker, w.ID)
-		case k.failedOn[worker] > 0 && w.Assigned() == 0 && !c.w.plan.Offers:
+		case k.failedOn[worker] > 0 && isIdle && !c.w.plan.Offers:
 			c.w.fail("avoid", "task %s runs on %s, where it has failed, although %s is idle", k.id, worker, w.ID)
 		case slices.ContainsFunc(c.state.SetAsideFor(c.state.Worker(worker)), isAside):
 			c.w.fail("aside", "task %s runs on %s, which is set aside for its job, instead of waiting for %s", k.id, worker, w.ID)
