@@ -48,6 +48,7 @@ var needed = map[string][]string{
 	},
 	"the metrics count the rounds and messages of loops":                   {"scheduler.LoopCounts", "scheduler.State.TakeLoopCounts"},
 	"the leader says whether the key of a failed task has succeeded since": {"scheduler.State.KeyHasSucceeded"},
+	"the message of a panic names the task that has become due":            {"scheduler.State.DueTask"},
 	"the leader tells a script that starts again about its loops": {
 		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
 	},

@@ -57,10 +57,10 @@ func catchPanics(during string, fn func() error) (err error) {
 // atClock is the position in an entry before its first command.
 const atClock = -1
 
-// describePosition names a command of an entry with the work that it concerns, or the clock.
+// describePosition names a command of an entry, or the clock, with the work that it concerns.
 func describePosition(s *scheduler.State, index uint64, cmds []scheduler.Command, at int) string {
 	if at == atClock {
-		return fmt.Sprintf("in log entry %d, while it advanced the clock", index)
+		return withWork(fmt.Sprintf("in log entry %d, while it advanced the clock", index), subject{task: s.DueTask}, s)
 	}
 	c := cmds[at]
 	if as, hasToken := c.(*scheduler.As); hasToken {
@@ -68,7 +68,11 @@ func describePosition(s *scheduler.State, index uint64, cmds []scheduler.Command
 	}
 	name := reflect.Indirect(reflect.ValueOf(c)).Type().Name()
 	position := fmt.Sprintf("in log entry %d, at command %d of %d (%s)", index, at+1, len(cmds), name)
-	work := subjectOf(cmds[at])
+	return withWork(position, subjectOf(cmds[at]), s)
+}
+
+// withWork adds the names of some work to a position.
+func withWork(position string, work subject, s *scheduler.State) string {
 	work.complete(s)
 	if names := work.String(); names != "" {
 		position += " for " + names

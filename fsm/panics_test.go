@@ -78,6 +78,26 @@ func TestPanicInStep(t *testing.T) {
 	}
 }
 
+func TestPanicAtADeadlineNamesItsTask(t *testing.T) {
+	var fatal error
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal = err }})
+	defer m.Close()
+	doomed := &scheduler.Submit{ID: "doomed", Namespace: "shop", Kind: scheduler.Run, Body: []byte("secret code")}
+	doomed.Options = &scheduler.TaskOptions{}
+	doomed.Options.Within = 1
+	doomed.Options.Unique = &scheduler.UniqueKey{Key: "secret", While: scheduler.WhileRunning}
+	m.ApplyBatch(command(1, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, doomed))
+	m.overlay.Put("gl/k secret", []byte{0}) // the failure of the task reads this record
+	defer func() {
+		_ = recover()
+		wantBug(t, fatal, 2, "the scheduler panicked in log entry 2, while it advanced the clock for task doomed: ")
+		if strings.Contains(fatal.Error(), "secret") {
+			t.Errorf("the message has data of the user: %v", fatal)
+		}
+	}()
+	m.step(2, m.state.Clock+1e9, nil)
+}
+
 // A panic belongs to the code that has raised it, also in the middle of a scan.
 func TestPanicsOfTheFileAndOfTheScheduler(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: writeMarkedState(t), FlushEvery: never, Fatal: func(error) {}})

@@ -132,6 +132,10 @@ type State struct {
 
 	fullBackoffs bool // see KeepFullBackoffs
 
+	// DueTask is the ID of the task whose start time or deadline the clock is applying. It is empty
+	// between commands, unless a panic has interrupted that work.
+	DueTask string
+
 	effects      []Effect
 	effectsTaken int // number of effects that the last call of Effects has returned
 	encoder      taskEncoder

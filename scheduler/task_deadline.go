@@ -99,7 +99,9 @@ func (s *State) failOverdue() {
 	slices.SortFunc(late, func(a, b *TaskRecord) int { return cmp.Compare(b.Order, a.Order) })
 	for _, t := range late {
 		if !t.State.Final() { // the end of another task can have ended this one
+			s.DueTask = t.ID
 			s.failAtDeadline(t)
+			s.DueTask = ""
 		}
 	}
 }

@@ -114,7 +114,9 @@ func (s *State) startDelayed() {
 			s.touch(t)
 			s.entry.spend(starting, t)
 		}
+		s.DueTask = t.ID
 		s.endDelay(t)
+		s.DueTask = ""
 	}
 	s.pending.lag, s.delayed.byLine = 0, nil
 }
