@@ -16,9 +16,11 @@ const StartOver = "to start over, use new IDs for all commands of the script"
 // Date returns a time as the lines of this package show it.
 func Date(t time.Time) string { return t.Local().Format("2006-01-02 15:04 MST") }
 
+// named is the number of elements that a line names.
+const named = 3
+
 // Some names the first elements of a list, and counts the others.
 func Some(names []string) string {
-	const named = 3
 	if more := len(names) - named; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:named], ", "), more)
 	}
@@ -35,8 +37,10 @@ func SkippedStep(id string, namespaces []string, at time.Time) string {
 	return fmt.Sprintf("step %s has already run in %s on %s, and is skipped there", id, Some(namespaces), Date(at))
 }
 
-// AfterLoops returns the advice for the conflict of an ID in namespaces in which loops have run.
+// AfterLoops returns the advice for the conflict of an ID in namespaces in which loops have run. The
+// oldest loop comes first. The advice names only the newest, because the others belong to earlier starts.
 func AfterLoops(loops []string) string {
+	loops = loops[max(len(loops)-named, 0):]
 	which, those := "loop "+Some(loops), "that loop"
 	if len(loops) > 1 {
 		which, those = "the loops "+Some(loops), "these loops"
