@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"log/slog"
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 )
@@ -52,7 +54,11 @@ func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell fu
 		return ctx, func() {}
 	}
 	sets := &rerun.Sets{ID: id, Variable: key}
-	return sets.Gather(ctx), func() { tellOrWarn(ctx, "%s", sets.Notice()) }
+	return sets.Gather(ctx), func() {
+		if notice := sets.Notice(); notice != "" && !remark.Tell(ctx, notice) {
+			slog.Info("farm: " + notice) // a correct program must get no warning
+		}
+	}
 }
 
 // setOnce makes a set that nameChange has named, and reports a skip or a conflict with the user's ID.

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,10 +47,10 @@ func (c *Client) namedLoopsIn(ctx context.Context, namespace string) []string {
 	return slices.DeleteFunc(loops, group.LacksName)
 }
 
-// isRefusedID reports whether the farm has refused a submission with a conflict.
+// isRefusedID reports whether the farm has refused a submission because its ID is in use.
 func isRefusedID(err error) bool {
 	_, hasRun := errors.AsType[*TaskError](err)
-	return !hasRun && errors.Is(err, ErrConflict)
+	return !hasRun && errors.Is(err, ErrConflict) && wording.IsUsedID(err)
 }
 
 // withLoops adds the loops in the namespace of a task to the conflict of its ID. It returns other errors
@@ -136,10 +137,7 @@ func resetWarning(x *api.Step) string {
 // changesOf returns the variables in the namespaces of a loop that other work has changed, or "".
 // Nodes of release 0.10 know only the variables that the loop has changed too.
 func changesOf(x *api.Step) string {
-	if x.Changes == "" {
-		return x.Overwrites
-	}
-	return x.Changes
+	return wording.WithPlainSets(cmp.Or(x.Changes, x.Overwrites))
 }
 
 // isSetupRepeated reports whether a setup without an ID may have overwritten the variables of a loop.

@@ -152,7 +152,7 @@ func (f restartFarm) renamesOnlyTheEditedLine() {
 	f.start(s, "half", "", "1")
 	s.lines = slices.Clone(s.lines)
 	s.lines[1] = strings.Replace(s.lines[1], "#rate", "#rate2", 1)
-	const change = `other work has changed .*rate in halfparameter0 by task \S+ \(also in halfparameter1\)`
+	const change = `other work has changed .*rate in halfparameter0 by a set or scatter with an ID \(also in halfparameter1\)`
 	r := f.start(s, "half", "", "2")
 	f.wantQuietResult("ended loop", r, s.first)
 	if !r.says("has already ended .*" + change) {

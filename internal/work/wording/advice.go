@@ -25,10 +25,10 @@ var remedyLines = strings.NewReplacer(
 const freeMemory = "or give the nodes more memory"
 
 // WithSafeAdvice returns a refusal without the advice that can repeat or lose work. AnotherID takes
-// the place of the bare advice at the end of a conflict. Several remedies get a line each.
+// the place of the bare advice at the end of a conflict. Several remedies get a line each, and named sets lose their hashes.
 func WithSafeAdvice(message string) string {
 	if conflict, isBare := strings.CutSuffix(message, bareAdvice); isBare {
 		return conflict + AnotherID
 	}
-	return remedyLines.Replace(selectionAdvice.Replace(message))
+	return WithPlainSets(remedyLines.Replace(selectionAdvice.Replace(message)))
 }
