@@ -52,6 +52,7 @@ var needed = map[string][]string{
 	"a program stores a generic type under the name that cells give it": {
 		"namespace/value.Receiver.At", "namespace/value.Receiver.WithInstances",
 	},
+	"the message of a panic names the task that has become due": {"scheduler.State.DueTask"},
 	"the leader tells a script that starts again about its loops": {
 		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
 	},
