@@ -330,7 +330,7 @@ func TestRemovedIDDoesNotHideAHeldUniqueKey(t *testing.T) {
 	row.Options = &TaskOptions{Unique: keyModes["running"]}
 	s.mapOne("second", row)
 	s.wantTask("row", `failed in "first" with old`)
-	if got := s.state.Task("second.0").Options.duplicates; got == nil || !slices.Equal(*got, []string{"row", "holder"}) {
+	if got := s.state.Task("second.0").Options.remarks.get().duplicates; !slices.Equal(got, []string{"row", "holder"}) {
 		t.Errorf("the parent records the duplicates %v", got)
 	}
 }

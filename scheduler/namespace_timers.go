@@ -69,10 +69,10 @@ func (s *State) pendingIn(namespace string, isWanted func(*TaskRecord) bool) []*
 
 // TimerRemark returns what a task that has removed, restored or forked a namespace says about timers and open requests, or "".
 func (t *TaskRecord) TimerRemark() string {
-	if t.Options == nil || t.Options.timerRemark == nil {
+	if t.Options == nil || t.Options.remarks.get().timers == nil {
 		return ""
 	}
-	return *t.Options.timerRemark
+	return *t.Options.remarks.timers
 }
 
 // maxRemarkBytes is the size from which a remark names no further namespace.
@@ -89,7 +89,8 @@ func (t *TaskRecord) addRemark(format string, args ...any) {
 	if len(text) >= maxRemarkBytes {
 		text += "; further namespaces can have timers too"
 	}
-	t.options().timerRemark = &text
+	o := t.options()
+	o.remarks = o.remarks.withTimers(text)
 }
 
 // reaches reports whether the token of a task applies to another task.

@@ -114,10 +114,7 @@ func (s *State) recordDuplicates(t *TaskRecord, submits, children []*Submit) {
 }
 
 func (o *TaskOptions) addDuplicate(subtask, owner string) {
-	if o.duplicates == nil {
-		o.duplicates = new([]string)
-	}
-	*o.duplicates = append(*o.duplicates, subtask, owner)
+	o.remarks = o.remarks.withDuplicates(append(o.remarks.get().duplicates, subtask, owner))
 }
 
 // withUniqueKey returns the first submission with a unique key, or nil.
@@ -133,10 +130,10 @@ func withUniqueKey(submits []*Submit, key string) *Submit {
 // DuplicateSubtasks returns the task's submissions that created no task because of their unique key. It maps the ID
 // of each to the ID of the task that held the key.
 func (t *TaskRecord) DuplicateSubtasks() map[string]string {
-	if t.Options == nil || t.Options.duplicates == nil {
+	if t.Options == nil || t.Options.remarks.get().duplicates == nil {
 		return nil
 	}
-	list, owners := *t.Options.duplicates, map[string]string{}
+	list, owners := t.Options.remarks.duplicates, map[string]string{}
 	for i := 1; i < len(list); i += 2 {
 		owners[list[i-1]] = list[i]
 	}

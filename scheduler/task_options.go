@@ -186,8 +186,8 @@ func (o *TaskOptions) write(w *optionWriter) {
 		w.put(optConfined, o.confined.append(w.scratch[:0]))
 	}
 	o.writeOfMessage(w)
-	if o.duplicates != nil {
-		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
+	if pairs := o.remarks.get().duplicates; pairs != nil {
+		w.put(optDuplicates, appendStrings(nil, pairs))
 	}
 	if o.place != nil {
 		w.put(optPlace, o.place.append(w.scratch[:0]))

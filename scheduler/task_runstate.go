@@ -24,18 +24,40 @@ type runState struct {
 	files          *chunk.Manifest // see OutputFiles
 	ranVersion     uint64          // see RanVersion
 	sentFrom       string          // see SentFrom
-	timerRemark    *string         // see TimerRemark; a pointer takes less memory
-	setbacks       *setbacks       // nil unless attempts of the live task have failed
-	resumable      *resumable      // see worker_return.go
-	race           *race           // see task_second.go
-	tie            *tie            // see task_ties.go
-	step           *stepLink       // see steps_tasks.go
-	place          *keptPlace      // see job_place.go
-	sending        *sending        // see task_sending.go
-	sequels        *sequels        // see task_sequels.go
-	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
-	confined       *confinement    // see access_confinement.go
-	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
+	remarks        *remarks
+	setbacks       *setbacks    // nil unless attempts of the live task have failed
+	resumable      *resumable   // see worker_return.go
+	race           *race        // see task_second.go
+	tie            *tie         // see task_ties.go
+	step           *stepLink    // see steps_tasks.go
+	place          *keptPlace   // see job_place.go
+	sending        *sending     // see task_sending.go
+	sequels        *sequels     // see task_sequels.go
+	confined       *confinement // see access_confinement.go
+	deployment     *Deployment  // of a live call; not stored, see deployment_calls.go
+}
+
+// remarks are rare facts about the success of a task. They share a pointer, so that the options of all
+// other tasks take less memory. They are replaced, and never changed.
+type remarks struct {
+	timers     *string  // see TimerRemark
+	duplicates []string // pairs of IDs, see DuplicateSubtasks
+}
+
+// get returns a copy of the remarks, which can be nil.
+func (r *remarks) get() remarks {
+	if r == nil {
+		return remarks{}
+	}
+	return *r
+}
+
+func (r *remarks) withTimers(text string) *remarks {
+	return &remarks{timers: &text, duplicates: r.get().duplicates}
+}
+
+func (r *remarks) withDuplicates(pairs []string) *remarks {
+	return &remarks{timers: r.get().timers, duplicates: pairs}
 }
 
 // writeOfMessage writes the options that describe a message or a timer.
@@ -77,8 +99,8 @@ func (o *runState) writeForPeople(w *optionWriter) {
 	if o.sentFrom != "" {
 		w.put(optSentFrom, wire.AppendString(w.scratch[:0], o.sentFrom))
 	}
-	if o.timerRemark != nil {
-		w.put(optTimerRemark, wire.AppendString(w.scratch[:0], *o.timerRemark))
+	if text := o.remarks.get().timers; text != nil {
+		w.put(optTimerRemark, wire.AppendString(w.scratch[:0], *text))
 	}
 }
 
@@ -94,7 +116,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 	case optConfined:
 		o.confined = readConfinement(r)
 	case optDuplicates:
-		o.duplicates = new(readStrings(r))
+		o.remarks = o.remarks.withDuplicates(readStrings(r))
 	case optRace:
 		o.race = readRace(r)
 	case optSingledOut:
@@ -136,7 +158,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 	case optSentFrom:
 		o.sentFrom = r.String()
 	case optTimerRemark:
-		o.timerRemark = new(r.String())
+		o.remarks = o.remarks.withTimers(r.String())
 	default:
 		return false
 	}
@@ -145,7 +167,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 
 // none reports whether the record needs no field. Those that it omits occur only beside an option.
 func (o *runState) none() bool {
-	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil || o.sequels != nil
+	explains := o.ranVersion != 0 || o.sentFrom != "" || o.remarks != nil || o.sequels != nil
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil
