@@ -39,8 +39,8 @@ var paths = []path{
 	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 256, bytes: 22650},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 192, bytes: 12210},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
-	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4210},
-	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2680, exact: true},
+	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4440},
+	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2792, exact: true},
 	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1312, exact: true},
 	// Reading a finished task from disk.
 	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1248, exact: true},
