@@ -157,9 +157,11 @@ func (s tillShop) wantFailures(unheard, unconfirmed int) {
 }
 
 func (s tillShop) command() {
-	for range 2 {
-		s.submit("till-c1", "Add", "--json-input", "100", "--id", "once", "--retries", "2").check(s.T, 0, "100\n", "")
-	}
+	once := []string{"--json-input", "100", "--id", "once", "--retries", "2"}
+	s.submit("till-c1", "Add", once...).check(s.T, 0, "100\n", "")
+	repeated := s.submit("till-c1", "Add", once...)
+	repeated.has(s.T, 0, "task once has already run on")
+	s.equal("output of the repeated call", repeated.out, "100\n")
 	s.submit("till-c1", "Add", "--json-input", "101", "--id", "once").has(s.T, 4, "exists and has succeeded, but with different inputs")
 	s.submit("till-c{1..2}", "Add", "--json-input", "1").prints(s.T, "till-c1: 101\ntill-c2: 1\n")
 	s.submit("till-c1,till-c2", "Add", "--json-input", "1", "--id", "many", "--detach").prints(s.T, "many-0\nmany-1\n")

@@ -88,7 +88,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 			// The fake farm has the first feature level, and neither a search nor programs and commands.
 			purges := path == "task remove" && slices.Contains(args, "--force")
 			needsLevel := purges || slices.Contains(args, "--rounds")
-			needsSearch := slices.Contains(args, "--without-cautions")
+			needsSearch := slices.Contains(args, "--without-cautions") || line == "farm logs night"
 			needsProcess := strings.Contains(line, " ./") || strings.Contains(line, " -- ")
 			if needsLevel || needsSearch || needsProcess || slices.Contains(readOnly, path) {
 				readExample(t, path, line, args)
