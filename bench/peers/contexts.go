@@ -119,7 +119,9 @@ func (s *settings) compareSteps(ctx context.Context, steps []step, peer stepper,
 				return err
 			}
 			for i, t := range tables {
-				t.add(c.name, medians[i])
+				if isMeasured := medians[i] > 0; isMeasured {
+					t.add(c.name, medians[i])
+				}
 			}
 		}
 	}

@@ -25,6 +25,8 @@ type settings struct {
 	python   string
 	restate  string
 	dir      string // temporary
+
+	loopSeconds, rayActors int // for the case "rounds"
 }
 
 // build is a farm command.
@@ -50,12 +52,14 @@ func run(ctx context.Context) error {
 		s.restate, err = filepath.Abs(path)
 		return err
 	})
+	flag.IntVar(&s.loopSeconds, "loop-seconds", 10, "duration of each loop in the case rounds")
+	flag.IntVar(&s.rayActors, "ray-actors", 8, "leave Ray out of loops with more contexts, for each of which it starts a process")
 	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start",
 		"cases to measure; the further cases methods, rounds, objects and reads need root")
 	inFlight := flag.String("in-flight", "1,16,256,4096", "numbers of simultaneous tasks")
 	flag.Parse()
-	if len(s.farms) == 0 || s.rounds < 1 {
-		return errors.New("-farm is required, and -rounds must be positive")
+	if len(s.farms) == 0 || s.rounds < 1 || s.loopSeconds < 1 {
+		return errors.New("-farm is required, and -rounds and -loop-seconds must be positive")
 	}
 	for text := range strings.SplitSeq(*inFlight, ",") {
 		n, err := strconv.Atoi(text)
