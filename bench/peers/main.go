@@ -52,7 +52,7 @@ func run(ctx context.Context) error {
 		s.restate, err = filepath.Abs(path)
 		return err
 	})
-	flag.IntVar(&s.loopSeconds, "loop-seconds", 10, "duration of each loop in the case rounds")
+	flag.IntVar(&s.loopSeconds, "loop-seconds", 10, "duration of a loop in the case rounds; heat takes three times as long, and shuffle-64 five times")
 	flag.IntVar(&s.rayActors, "ray-actors", 8, "leave Ray out of loops with more contexts, for each of which it starts a process")
 	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start",
 		"cases to measure; the further cases methods, rounds, objects and reads need root")

@@ -7,7 +7,7 @@ import (
 
 // loopSteps run the objects of bench/testdata/rounds in loops with --store-every.
 var loopSteps = []step{
-	{title: "heat: a round of a stencil on 64 MiB", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512}},
+	{title: "heat: a round of a stencil on 64 MiB", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, extraTurns: 2}},
 	{title: "heat-cell: the same on 4 MiB, as a cell", Contexts: 8, Loop: &timedLoop{Type: "Plate", Cell: "plate.cell", Size: 128}},
 	{title: "sum: an all-reduce of one number", Contexts: 8, Loop: &timedLoop{Type: "Site"}},
 	{title: "sum-cell: the same as a cell", Contexts: 8, Loop: &timedLoop{Type: "Site", Cell: "site.cell"}},
@@ -16,7 +16,7 @@ var loopSteps = []step{
 	{title: "ring-1m: 1 MiB to both neighbours", Contexts: 8, Loop: &timedLoop{Type: "Ring", Size: 131_072}},
 	{title: "weights: 4 MB from one context to all", Contexts: 8, Loop: &timedLoop{Type: "Weights", Size: 500_000}},
 	{title: "ring-64: ring-64k in 64 contexts", Contexts: 64, Loop: &timedLoop{Type: "Ring", Size: 8192}},
-	{title: "shuffle-64: 1 KiB from each of 64 contexts to each", Contexts: 64, Loop: &timedLoop{Type: "Shuffle", Size: 128}},
+	{title: "shuffle-64: 1 KiB from each of 64 contexts to each", Contexts: 64, Loop: &timedLoop{Type: "Shuffle", Size: 128, extraTurns: 4}},
 	{title: "sum-80: sum in 80 contexts", Contexts: 80, Loop: &timedLoop{Type: "Site"}},
 }
 
@@ -25,6 +25,9 @@ type timedLoop struct {
 	Type, Cell    string
 	Size, Seconds int
 	WithoutRay    bool // Ray's figure is 0
+
+	// extraTurns adds the time of -loop-seconds so often, for a loop whose first round or store is slow.
+	extraTurns int
 }
 
 // rayRounds does with Ray's actors what the loops do. The driver passes only references from one
@@ -176,7 +179,8 @@ func (s *settings) compareRounds(ctx context.Context) error {
 		return err
 	}
 	for _, x := range loopSteps {
-		x.Loop.Seconds, x.Loop.WithoutRay = s.loopSeconds, x.Contexts > s.rayActors
+		x.Loop.Seconds = s.loopSeconds * (1 + x.Loop.extraTurns)
+		x.Loop.WithoutRay = x.Contexts > s.rayActors
 	}
 	return s.compareSteps(ctx, loopSteps, s.ray(rayRounds), objects)
 }

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// warmRounds spread the contexts over the workers before the measurement.
-	warmRounds = 2
+	// warmRounds spread the contexts over the workers before the measurement. They include a sprint.
+	warmRounds = 3
 	// maxDeviation allows for the rounding of floating-point numbers.
 	maxDeviation = 1e-9
 )
@@ -28,7 +28,7 @@ type timedLoop struct {
 	Seconds int    // after this time the loop is stopped
 }
 
-// measureLoop returns the mean milliseconds of a round. The time includes the final store.
+// measureLoop returns the mean milliseconds of a round. The time includes the first round, which is stored, and the final store.
 func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder string, program *tasks.Program) (float64, error) {
 	l, id := s.Loop, tasks.NewID()
 	view := s.view(client, "loop-"+id)
@@ -51,7 +51,7 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 		return 0, err
 	}
 	round := call("Advance")
-	if _, err := view.Step(ctx, round, tasks.StepOptions{Rounds: warmRounds}); err != nil {
+	if err := repeat(ctx, view, round, tasks.StepOptions{Rounds: warmRounds}); err != nil {
 		return 0, err
 	}
 	round.ID = id
@@ -66,16 +66,21 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 	return took.Seconds() * 1000 / float64(rounds), err
 }
 
-// run starts the loop, stops it after its time, and returns its rounds and their duration.
-func (l *timedLoop) run(ctx context.Context, client *tasks.Client, view *tasks.View, round tasks.Task) (int, time.Duration, error) {
-	o := tasks.StepOptions{Rounds: 1_000_000, StoreEvery: time.Minute, Detach: true}
+// repeat runs a loop that stores once a minute, if the farm can.
+func repeat(ctx context.Context, view *tasks.View, round tasks.Task, o tasks.StepOptions) error {
+	o.StoreEvery = time.Minute
 	_, err := view.Step(ctx, round, o)
 	if errors.Is(err, tasks.ErrInvalid) { // a farm of an earlier release
 		log.Printf("the loop stores after each task: %v", err)
 		o.StoreEvery = 0
 		_, err = view.Step(ctx, round, o)
 	}
-	if err != nil {
+	return err
+}
+
+// run starts the loop, stops it after its time, and returns its rounds and their duration.
+func (l *timedLoop) run(ctx context.Context, client *tasks.Client, view *tasks.View, round tasks.Task) (int, time.Duration, error) {
+	if err := repeat(ctx, view, round, tasks.StepOptions{Rounds: 1_000_000, Detach: true}); err != nil {
 		return 0, 0, err
 	}
 	begun := time.Now()
