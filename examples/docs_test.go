@@ -173,6 +173,7 @@ var needsOfPages = map[string]string{
 	"types.md":     allows + "program",
 	"programs.md":  allows + "program",
 	"commands.md":  runsCommands,
+	"jobs.md":      runsCommands,
 	"faq.md":       runsCommands,
 	"parallel.md":  runsCommands,
 	"workers.md":   runsCommands + " && command -v python3",
@@ -181,7 +182,7 @@ var needsOfPages = map[string]string{
 
 const (
 	allows       = "farm worker list -o '{{.allows}}' | grep "
-	runsCommands = allows + "command && command -v gzip"
+	runsCommands = allows + "command && command -v gzip && command -v expr"
 	exitSkipped  = 77
 )
 
@@ -264,8 +265,8 @@ func TestPagesOnAFarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
-		"workers", "handlers", "incidents", "steps", "faq",
-		"messages", "types", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask"} {
+		"workers", "handlers", "incidents", "steps", "faq", "troubleshooting",
+		"messages", "types", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
 	t.Run("http", func(t *testing.T) {
