@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"farm/engine/cell"
 	"farm/internal/program/schema"
@@ -99,11 +100,13 @@ func (s *typeScope) instanceFor(r schema.Receiver, name string) string {
 	if spec := s.typeSpec(generic); spec == nil || spec.TypeParams == nil || spec.Assign.IsValid() {
 		return ""
 	}
-	return ownQualifier.ReplaceAllString(r.Instances[i].Stored, "$1")
+	return ownQualifier().ReplaceAllString(r.Instances[i].Stored, "$1")
 }
 
 // ownQualifier matches the package before a type argument that the namespace declares.
-var ownQualifier = regexp.MustCompile(`([][,*])main\.`)
+var ownQualifier = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`([][,*])main\.`)
+})
 
 // keep records the declarations that stay, and describes the interfaces and generic types that do not.
 func (b *binder) keep(r schema.Receiver, kept []keepable) {
@@ -142,14 +145,16 @@ func (b *binder) describeReplacement(r schema.Receiver, d schema.Decl) string {
 }
 
 // identifier matches a name in a type.
-var identifier = regexp.MustCompile(`[\pL_][\pL\pN_]*`)
+var identifier = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`[\pL_][\pL\pN_]*`)
+})
 
 // respell gives the kept instances in some source their spelling in a cell.
 func (b *binder) respell(source string) string {
 	if len(b.spelled) == 0 {
 		return source
 	}
-	return identifier.ReplaceAllStringFunc(source, func(name string) string {
+	return identifier().ReplaceAllStringFunc(source, func(name string) string {
 		if instance := b.spelled[name]; instance != "" {
 			return instance
 		}

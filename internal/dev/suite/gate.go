@@ -29,7 +29,7 @@ var gateChoices = map[string]choice{
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestDevKillsNodes", "TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestStoreEveryOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
-		"TestEngineSetting", "TestScriptStartsAgain", "TestWayBackAfterACommand",
+		"TestEngineSetting", "TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog", "TestScriptStartsAgain", "TestWayBackAfterACommand",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerFindsFarmDev", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // Somebody who repeats a payment can get a conflict because a new build encodes the same arguments
@@ -37,26 +38,32 @@ func IsOtherChange(err error) bool { return err != nil && strings.Contains(err.E
 // IsUsedID reports whether a conflict is about an ID, and not about a deployment, for example.
 func IsUsedID(err error) bool { return err != nil && strings.Contains(err.Error(), bareAdvice) }
 
-var otherLoop = regexp.MustCompile(`loop \S+ (exists with other (code|namespaces)|has reached round)`)
+var otherLoop = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`loop \S+ (exists with other (code|namespaces)|has reached round)`)
+})
 
 // IsOtherLoop reports whether an error is the conflict of a command with the loop that has its ID.
-func IsOtherLoop(err error) bool { return err != nil && otherLoop.MatchString(err.Error()) }
+func IsOtherLoop(err error) bool { return err != nil && otherLoop().MatchString(err.Error()) }
 
-var overwriter = regexp.MustCompile(` by task ([^ ,]+)`)
+var overwriter = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(` by task ([^ ,]+)`)
+})
 
 // namedSet matches a set with an ID as the author of a change. The ID of its task has only hashes.
-var namedSet = regexp.MustCompile(`(by )task ` + hashedSet + `|task ` + hashedSet + `( has put )`)
+var namedSet = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(by )task ` + hashedSet + `|task ` + hashedSet + `( has put )`)
+})
 
 const hashedSet = `set-[0-9a-f]{24}-[0-9a-f]{24}(?:\.\d+)?`
 
 // WithPlainSets returns a text about the variables of a loop without the hashes of named sets.
 func WithPlainSets(text string) string {
-	return namedSet.ReplaceAllString(text, "${1}a set or scatter with an ID${2}")
+	return namedSet().ReplaceAllString(text, "${1}a set or scatter with an ID${2}")
 }
 
 // Overwriters returns the tasks in api.Step.Overwrites. Nodes of release 0.10 name them only there.
 func Overwriters(overwrites string) (tasks []string) {
-	for _, match := range overwriter.FindAllStringSubmatch(overwrites, -1) {
+	for _, match := range overwriter().FindAllStringSubmatch(overwrites, -1) {
 		tasks = append(tasks, match[1])
 	}
 	return tasks
