@@ -24,7 +24,8 @@ func (s *State) Cautions(t *TaskRecord, now int64) (codes []string, refusal stri
 	add(caution.Seen, t.mayBeSeen())
 	add(caution.Unique, t.Options.unique() != nil)
 	add(caution.Early, t.Attempt == 0 && t.NotBefore > now && t.startOfRetry(s.moment()) == 0)
-	add(caution.Late, followed&deadlineRemoval != 0 || t.Deadline() > 0 && t.Deadline() <= now)
+	hasPassedDeadline := t.Deadline() > 0 && t.Deadline() <= now
+	add(caution.Late, followed&deadlineRemoval != 0 || hasPassedDeadline)
 	add(caution.Once, t.lossLimit() == 1 || t.failure().kind == source.Interrupted)
 	add(caution.NoNamespace, followed&namespaceRemoval != 0 || s.namespaces.retryCreatesNamespace(t))
 	add(caution.Overtaken, followed&laterMessage != 0)

@@ -248,7 +248,8 @@ func (k *worker) welcome() {
 
 // Started implements attempts.Outbox.
 func (k *worker) Started(a *api.AttemptRef) {
-	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Attempt}] = true
+	id := attemptID{worker: k.id, incarnation: k.incarnation, task: a.Task, number: a.Attempt}
+	k.w.checker.started[id] = true
 	k.addMessage(func(m *api.FromWorker) { m.Began = append(m.Began, a) })
 }
 

@@ -46,7 +46,13 @@ var textExceptions = map[string]string{
 	"scheduler.decodeFailure":        "reports and earlier records have a failure as KIND: DETAIL",
 	"scheduler.withoutLabel":         "it cuts the attempt or the kind off a cause, and decides nothing",
 
+	"internal/run/agent/attempts.nameLetter": "reports have a failure as KIND: DETAIL",
+
+	// These functions compare codes, whose names only look like text.
 	"worker/internal/runner.RecordWhole": "its field Cause is a code of the type changes.Cause",
+	"replica/taskindex.nameWorkAhead":    "the cause of a wait is a code of package waiting",
+	"scheduler.sender":                   "source.Message is a code",
+	"scheduler.recordSender":             "source.Message is a code",
 
 	// These functions work with any wording.
 	"backup.damaged":                    "it shortens a message by the text of an error that it wraps",

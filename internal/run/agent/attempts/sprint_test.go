@@ -551,7 +551,8 @@ func TestAnswerKeepsToItsRoom(t *testing.T) {
 		}, wave.FullWave},
 	} {
 		a := sprinting(t).runParts(c.edit)
-		if a.Exit != c.want || a.Exit.EndsWave() && len(a.Letters)+len(a.Notes) > 0 {
+		carriesTooMuch := a.Exit.EndsWave() && len(a.Letters)+len(a.Notes) > 0
+		if a.Exit != c.want || carriesTooMuch {
 			t.Errorf("%s: the exit is %d, with %d letters", name, a.Exit, len(a.Letters))
 		}
 	}

@@ -60,7 +60,8 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 		if err != nil { // the next request gets that refusal
 			break
 		}
-		if task = beginLetter(last.task, next); task == nil {
+		task = beginLetter(last.task, next)
+		if task == nil {
 			break
 		}
 		last = s.deliver(task, c)
