@@ -204,7 +204,7 @@ func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) e
 		return UsageErrorf("%s: %v", path, err)
 	}
 	name = strings.TrimLeft(name, "-")
-	hint := ""
+	var hint string
 	meant, _, _ := strings.Cut(otherSpellings[name], " ")
 	has := func(dashed string) bool {
 		return slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == dashed })
