@@ -20274,10 +20274,11 @@ type Step struct {
 	Failed     []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages, as in MessageList; at most one of a plain step
 	Overwrites string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
 	Repaired   bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
-	// Nodes of release 0.10 and earlier lack the next three fields of a loop.
+	// Nodes of release 0.10 and earlier lack the next four fields of a loop.
 	Changes       string `protobuf:"bytes,42,opt,name=changes,proto3" json:"changes,omitempty"`                                   // like overwrites, but also with the variables that the loop has not changed itself
 	SetupRepeated bool   `protobuf:"varint,43,opt,name=setup_repeated,json=setupRepeated,proto3" json:"setup_repeated,omitempty"` // one of these changes comes from a setup without an ID that has run again
 	Age           int64  `protobuf:"varint,44,opt,name=age,proto3" json:"age,omitempty"`                                          // time since it has begun
+	KnowsSetups   bool   `protobuf:"varint,45,opt,name=knows_setups,json=knowsSetups,proto3" json:"knows_setups,omitempty"`       // it has begun at feature level 11 or later, so the farm can tell a setup from other changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20632,6 +20633,13 @@ func (x *Step) GetAge() int64 {
 		return x.Age
 	}
 	return 0
+}
+
+func (x *Step) GetKnowsSetups() bool {
+	if x != nil {
+		return x.KnowsSetups
+	}
+	return false
 }
 
 type LoopList struct {
@@ -22505,7 +22513,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xcf\v\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xf2\v\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -22561,7 +22569,8 @@ const file_farm_proto_rawDesc = "" +
 	"\brepaired\x18) \x01(\bR\brepaired\x12\x18\n" +
 	"\achanges\x18* \x01(\tR\achanges\x12%\n" +
 	"\x0esetup_repeated\x18+ \x01(\bR\rsetupRepeated\x12\x10\n" +
-	"\x03age\x18, \x01(\x03R\x03age\x1a<\n" +
+	"\x03age\x18, \x01(\x03R\x03age\x12!\n" +
+	"\fknows_setups\x18- \x01(\bR\vknowsSetups\x1a<\n" +
 	"\x0eObstaclesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +

@@ -54,7 +54,7 @@ var needed = map[string][]string{
 	},
 	"the message of a panic names the task that has become due": {"scheduler.State.DueTask"},
 	"the leader tells a script that starts again about its loops": {
-		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated",
+		"scheduler.State.LoopsIn", "scheduler.StepDetails.Changes", "scheduler.StepDetails.SetupRepeated", "scheduler.StepDetails.KnowsSetups",
 	},
 }
 

@@ -110,6 +110,15 @@ func (l *stepStore) describeChanges(x *stepRecord) (text string, isSetupRepeated
 	return strings.Join(named, ", "), isSetupRepeated
 }
 
+// knowsSetups returns StepDetails.KnowsSetups.
+func (l *stepStore) knowsSetups(x *stepRecord) bool {
+	hasSuchMark := func(namespace string) bool {
+		m := markOf(l.marksIn(namespace), x)
+		return m != nil && m.knowsSetups
+	}
+	return x.isLoop() && slices.ContainsFunc(x.group, hasSuchMark)
+}
+
 func (c *variableChange) String() string {
 	text := fmt.Sprintf("%s in %s by task %s", strings.TrimPrefix(c.key, variablePrefix), c.namespace, c.task)
 	switch c.further {

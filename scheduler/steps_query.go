@@ -42,6 +42,7 @@ type StepDetails struct {
 
 	Changes       string // like Overwrites, but also with the variables that the loop has not changed itself
 	SetupRepeated bool   // one of these changes may come from a setup without an ID that has run again
+	KnowsSetups   bool   // the loop has begun at feature level 11 or later, so the farm can tell a setup from other changes
 }
 
 // maxListedFailures is the greatest length of StepDetails.Failed.
@@ -106,6 +107,7 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	}
 	v.Reset, v.Overwrites = s.steps.describeOverwrites(x, &s.namespaces)
 	v.Changes, v.SetupRepeated = s.steps.describeChanges(x)
+	v.KnowsSetups = s.steps.knowsSetups(x)
 	v.Repaired = x.repaired
 	if x.failed > 0 {
 		v.Failed = s.tasks.failedInStep(x, 0, maxListedFailures)

@@ -170,7 +170,7 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 		}
 		if State(now.State) == Running { // the answer has no details
 			now.Namespaces, now.Replaced, now.Overwrites = x.Namespaces, x.Replaced, x.Overwrites
-			now.Changes, now.SetupRepeated = x.Changes, x.SetupRepeated
+			now.Changes, now.SetupRepeated, now.KnowsSetups = x.Changes, x.SetupRepeated, x.KnowsSetups
 		}
 		x = now
 	}
@@ -312,6 +312,9 @@ func loopNotices(x *api.Step, isWarned bool) []string {
 	notice := fmt.Sprintf("loop %s has already ended after round %d on %s, so it is skipped, and does not run again", x.Id, x.Done, rerun.Date(unixTime(x.Active)))
 	if fact := changeFact(x); fact != "" && !isWarned {
 		notice += "; since it began, " + fact
+		if x.Overwrites != "" && !x.KnowsSetups { // scripts from the time of such a loop may look for this word
+			notice = "warning: " + notice
+		}
 	}
 	return []string{notice}
 }

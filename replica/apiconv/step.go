@@ -164,7 +164,7 @@ func stepWithDetails(x *scheduler.StepDetails, token *scheduler.Token) *api.Step
 	v.Succeeded, v.Overtaken = positions(x.Succeeded), positions(x.Overtaken)
 	v.Changed, v.Replaced = positions(x.Changed), positions(x.Reset)
 	v.Overwrites, v.Repaired = x.Overwrites, x.Repaired
-	v.Changes, v.SetupRepeated = x.Changes, x.SetupRepeated
+	v.Changes, v.SetupRepeated, v.KnowsSetups = x.Changes, x.SetupRepeated, x.KnowsSetups
 	v.Obstacles = map[uint32]string{}
 	for i, reason := range x.Obstacles {
 		if reason != "" && len(v.Obstacles) < maxObstacles {
