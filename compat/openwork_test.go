@@ -89,9 +89,9 @@ var worksOfLevel11 = []changedWork{
 	},
 	{
 		what: "a script that starts again", begin: beginScript, finish: finishScript,
-		before: "3 skips, alarm: false, names the rate: false, refuses: true",
-		across: "3 skips, alarm: false, names the rate: true, refuses: true",
-		after:  "3 skips, alarm: false, names the rate: true, refuses: false",
+		before: "3 skips, warns: true, names the rate: false, refuses: true",
+		across: "3 skips, warns: true, names the rate: true, refuses: true",
+		after:  "3 skips, warns: false, names the rate: true, refuses: false",
 	},
 	{
 		what: "the cautions of a message that a later one has overtaken", begin: beginFailedMessage, finish: finishFailedMessage,

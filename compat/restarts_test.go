@@ -34,6 +34,9 @@ func finishScript(m *mixed, name string) string {
 	m.mustFail("repeats no round of loop "+name+"-draw", "set", "--id", name+"-rate", name+"-die{0..1}", "rate", "5")
 	m.mustRun("exec", "--id", name+"-empty", name+"-die{0..1}", "samples = nil")
 	_, err = runScript(m, name)
-	return fmt.Sprintf("%d skips, alarm: %v, names the rate: %v, refuses: %v",
+	if strings.Contains(said, "can be wrong") {
+		return "an alarm: " + said
+	}
+	return fmt.Sprintf("%d skips, warns: %v, names the rate: %v, refuses: %v",
 		strings.Count(said, "skipped"), strings.Contains(said, "warning"), strings.Contains(said, "rate in "+name+"-die0 by task"), err != nil)
 }
