@@ -67,6 +67,7 @@
 //	pending, folding               the changes of many tasks that later entries continue
 //	effects, effectsTaken          the orders for the leader
 //	rec, dirtyTasks, encoder       the records, and the tasks that Settle must write to them
+//	DueTask                        the task that the report of a panic names while the clock advances
 //	fullBackoffs                   a setting for tests
 //
 // # Where a rule belongs
