@@ -39,7 +39,7 @@ var watchedSequels = []sequelSet{laterMessage, keySuccess, namespaceRemoval}
 type sequels struct {
 	sender  string    // see recordSender
 	watched sequelSet // the records count the task
-	known   sequelSet // these had happened when the task last ended
+	known   sequelSet // these had happened before a retry
 }
 
 func (x *sequels) append(b []byte) []byte {
@@ -185,15 +185,13 @@ func (l sequelList) watch(t *TaskRecord, n *NamespaceRecord) {
 	if t.Options.unique() != nil {
 		x.watched |= keySuccess
 	}
-	switch {
-	case t.Namespace == "", t.Kind == Drop:
-	case t.mayBeSeen(), t.Source().Tied(): // answers and replaced timers are frequent, and keep other cautions
-	case n.Exists():
+	// Answers and replaced timers are frequent, and keep other cautions. A message to a new object
+	// loses its caution when that object exists.
+	hasLastingCaution := t.mayBeSeen() || t.Source().Tied()
+	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
 		x.watched |= namespaceRemoval
-	default: // nothing tells a new object from one that was removed before the failure
-		x.known |= namespaceRemoval
 	}
-	if x == (sequels{}) {
+	if x.watched == 0 {
 		return
 	}
 	t.options().sequels = &x

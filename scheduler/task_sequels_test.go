@@ -98,17 +98,12 @@ func TestCautionOfARemovedReceiverOutlastsItsNamesake(t *testing.T) {
 	})
 }
 
-func TestCautionOfAMessageAfterARemovalOutlastsTheNamesake(t *testing.T) {
-	atBothLevels(t, func(s *bank, since func(string) string) {
-		s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-2", Kind: Drop})
-		s.failMessage(func(*Submit) {})
-		s.deliver("new", "acct-3", changing("new"))
-		s.wantCautions("o/1", 0, since("no-namespace"))
-		s.failAgain()
-		s.wantCautions("o/1", 0, since("no-namespace"))
-		s.want(OK, s.admin, &RemoveTask{ID: "o/1"})
-		s.wantNoSequelRecords()
-	})
+func TestFirstMessageOfAnObjectLosesItsCaution(t *testing.T) {
+	s := newBankOfLevel(t, recordedSequels)
+	s.failMessage(func(c *Submit) { c.Namespace = "acct-3" })
+	s.want(OK, s.admin, methodCall("stock", "acct-3", "A.Pay", ""))
+	s.send("stock")
+	s.wantCautions("o/1", 0, "")
 }
 
 func TestFailedTaskKnowsWhetherItsKeyHasSucceeded(t *testing.T) {

@@ -28,7 +28,7 @@ var texts = map[string]string{
 	Early:       "a retry starts it at once, before its start time",
 	Late:        "a retry starts it after its deadline",
 	Once:        "it was meant to run at most once",
-	NoNamespace: "its namespace does not exist, and a retry creates it, or it has been created since the failure",
+	NoNamespace: "its namespace does not exist, and a retry creates it, or it was removed after the failure",
 	Overtaken:   "a later message of the same sender has already succeeded, and may have changed the receiver",
 	NoRetry:     "its handler has failed through tasks.DoNotRetry",
 	Refused:     "farm refuses to retry it",
