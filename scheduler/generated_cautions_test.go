@@ -13,7 +13,7 @@ const (
 	needlessCaution faultKind = "a message counts as overtaken, although no other has arrived"
 )
 
-// cautionWatch checks the cautions that depend on what has followed a failure.
+// cautionWatch checks the cautions that later events add to a failed task.
 type cautionWatch struct {
 	senders  map[string]sentMessage // by the ID of a message
 	arrivals map[string]int64       // by namespace: the time of the last success of a subtask

@@ -167,7 +167,7 @@ func expectRemovedFiles(e *evidence, want view) {
 }
 
 // expectEmptiedSamples lets the older level forget the marks of a loop that it has refused for them. It
-// knows two repetitions of a setup, after which the refusal must stay: that of emptySamples, and a removal.
+// knows two repetitions of a setup, after which the refusal must stay: the setup in emptySamples, and a removal.
 func expectEmptiedSamples(e *evidence, want view) {
 	c, opens := e.command.(*OpenStep)
 	if !opens || !strings.Contains(e.result.Detail, "back to their content from before round 1") {

@@ -128,7 +128,7 @@ func (h *history) storedHash(position int) (hash uint64) {
 	return hash
 }
 
-// followModel replaces the deeds of an attempt in a member of the model loop by those of its program.
+// followModel lets an attempt in a member of the model loop run the model's program.
 func (a *attempt) followModel() {
 	position := slices.Index(modelGroup, a.task.Namespace)
 	if position < 0 || a.Status != Success {

@@ -192,7 +192,10 @@ func ageOf(x *api.Step) time.Duration {
 // warningsOfRepetition returns the warnings for the command of a loop that exists.
 func (c *Client) warningsOfRepetition(ctx context.Context, x *api.Step, rounds int) (list []string) {
 	hasRoundsLeft := !x.Agreed && x.Done < uint64(rounds)
-	isDoubtful := hasRoundsLeft || isSetupRepeated(x) || (changesOf(x) == "" && c.wasResetWithoutID(ctx, x))
+	isDoubtful := hasRoundsLeft || isSetupRepeated(x)
+	if !isDoubtful && changesOf(x) == "" {
+		isDoubtful = c.wasResetWithoutID(ctx, x)
+	}
 	if warning := changeWarning(x); isDoubtful && warning != "" {
 		list = append(list, warning)
 	}

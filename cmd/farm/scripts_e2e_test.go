@@ -14,7 +14,7 @@ import (
 )
 
 // ordinaryScript is a script whose commands all have IDs. In its lines, "|" separates the arguments,
-// "@" stands for the prefix of its namespaces, "#" for that of its IDs, and "$P" for its parameter.
+// "@" is the prefix of its namespaces, "#" is the prefix of its IDs, and "$P" is its parameter.
 // The last line prints the result.
 type ordinaryScript struct {
 	name  string
