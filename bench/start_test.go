@@ -18,8 +18,8 @@ import (
 // Budgets for the initialization of packages, which each command, node and child process repeats. Build large
 // tables and regular expressions at their first use, with sync.OnceValue.
 const (
-	initObjects        = 13_500
-	initBytes          = 2_100_000
+	initObjects        = 13_000
+	initBytes          = 2_000_000
 	initPackageObjects = 1_600
 )
 

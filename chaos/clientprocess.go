@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"sync"
 
 	"farm/internal/credential"
 	"farm/tasks"
@@ -87,12 +88,14 @@ func (o clientOrder) runWithLibrary(ctx context.Context) error {
 type throughHTTP struct{ namedJobs }
 
 // webAddress finds the HTTP address in the log of a node.
-var webAddress = regexp.MustCompile(` http=(\S+)`)
+var webAddress = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(` http=(\S+)`)
+})
 
 func (throughHTTP) start(_ context.Context, j *clientJob) error {
 	c := j.x.cluster
 	log, err := os.ReadFile(c.logPath(c.members()[0]))
-	starts := webAddress.FindAllSubmatch(log, -1)
+	starts := webAddress().FindAllSubmatch(log, -1)
 	if len(starts) == 0 {
 		return errors.Join(errors.New("the first node has no HTTP address"), err)
 	}
@@ -108,7 +111,7 @@ func (throughHTTP) kill(ctx context.Context, j *clientJob, r *rand.Rand) error {
 	n := c.members()[0]
 	starts := func() int {
 		log, _ := os.ReadFile(c.logPath(n)) // the wait reports a missing log
-		return len(webAddress.FindAll(log, -1))
+		return len(webAddress().FindAll(log, -1))
 	}
 	before := starts()
 	if _, err := j.x.killAndRestart(ctx, r, n); err != nil {

@@ -7,12 +7,15 @@ import (
 	"os"
 	"regexp"
 	"strconv"
+	"sync"
 
 	"farm/tasks"
 )
 
 // sprintedSeries finds the rounds that have run in the memory of a node while it was the leader.
-var sprintedSeries = regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} (\S+)$`)
+var sprintedSeries = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} (\S+)$`)
+})
 
 // awaitSprint waits until a further round has run in the memory of the leader. Without this check, the
 // scenarios would also pass if all rounds were tasks.
@@ -35,7 +38,7 @@ func (s *stretchRun) awaitSprint(ctx context.Context) error {
 
 // sprintedRounds returns the value of sprintedSeries on a node, and reports whether the node has answered.
 func (c *cluster) sprintedRounds(ctx context.Context, n *node) (float64, bool) {
-	match := sprintedSeries.FindSubmatch(c.metrics(ctx, n))
+	match := sprintedSeries().FindSubmatch(c.metrics(ctx, n))
 	if match == nil {
 		return 0, false
 	}
@@ -46,7 +49,7 @@ func (c *cluster) sprintedRounds(ctx context.Context, n *node) (float64, bool) {
 // metrics returns the metrics of a node, or nil if it does not answer.
 func (c *cluster) metrics(ctx context.Context, n *node) []byte {
 	log, _ := os.ReadFile(c.logPath(n)) // a missing log has no address
-	starts := webAddress.FindAllSubmatch(log, -1)
+	starts := webAddress().FindAllSubmatch(log, -1)
 	if len(starts) == 0 {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"sync"
 	"time"
 
 	"farm/internal/base/net/ports"
@@ -63,10 +64,12 @@ func prepareFolder(dir string) error {
 }
 
 // ownNames matches the entries that a farm creates in its folder.
-var ownNames = regexp.MustCompile(`^(\.gitignore|lock|users|secret|running|(nodes|cluster)\.json|n\d(\.log(\.1)?)?)$`)
+var ownNames = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\.gitignore|lock|users|secret|running|(nodes|cluster)\.json|n\d(\.log(\.1)?)?)$`)
+})
 
 // keepOwner gives the files that root has written to the owner of the folder.
-func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames.MatchString) }
+func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames().MatchString) }
 
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,7 +20,9 @@ import (
 // earlier release ignores such a key, so the leader adds a notice to its result.
 
 // keyOfWords matches a key of JSON that has several words.
-var keyOfWords = regexp.MustCompile(`"(\pL[\pL\pN]*[-_. (][^"\\]*)"\s*:`)
+var keyOfWords = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`"(\pL[\pL\pN]*[-_. (][^"\\]*)"\s*:`)
+})
 
 // recordUnconverted remembers a key that the worker may ignore in the inputs of an assignment.
 func (x *Session) recordUnconverted(s *scheduler.State, a *api.Assign) {
@@ -31,7 +34,7 @@ func (x *Session) recordUnconverted(s *scheduler.State, a *api.Assign) {
 		return
 	}
 	for _, input := range w.Inputs {
-		for _, match := range keyOfWords.FindAllSubmatch(input, maxCheckedKeys) {
+		for _, match := range keyOfWords().FindAllSubmatch(input, maxCheckedKeys) {
 			if key := string(match[1]); !strings.Contains(w.Source, `json:"`+key) {
 				x.unconverted.Store(a.Task, key)
 				return

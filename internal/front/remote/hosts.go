@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Limits of --ssh.
@@ -18,13 +19,15 @@ const (
 
 // destination matches the names that ssh cannot take for an option, and that no shell changes. The settings of ssh can
 // pass a name to one. The group is the host without the user.
-var destination = regexp.MustCompile(`^(?:ssh://)?(?:\w[\w.+-]*@)*([[:alnum:]][\w.:-]*)$`)
+var destination = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:ssh://)?(?:\w[\w.+-]*@)*([[:alnum:]][\w.:-]*)$`)
+})
 
 // ParseHosts returns the hosts without repetitions. Its error continues the sentence "--ssh TEXT …".
 func ParseHosts(all []string) (hosts []string, err error) {
 	for _, name := range all {
 		switch {
-		case len(name) > maxHostBytes || !destination.MatchString(name):
+		case len(name) > maxHostBytes || !destination().MatchString(name):
 			return nil, fmt.Errorf("is not valid: %.80q is not HOST, USER@HOST or USER@HOST:PORT; put options of ssh into ~/.ssh/config", name)
 		case slices.Contains(hosts, name):
 		case len(hosts) == maxHosts:
@@ -38,6 +41,6 @@ func ParseHosts(all []string) (hosts []string, err error) {
 
 // workerName returns a new name for the worker on a valid host.
 func workerName(host string) string {
-	name := strings.ReplaceAll(destination.FindStringSubmatch(host)[1], ":", "-")
+	name := strings.ReplaceAll(destination().FindStringSubmatch(host)[1], ":", "-")
 	return name[:min(len(name), 64)] + "-" + strings.ToLower(rand.Text()[:10])
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // Notice is something that the user should know.
@@ -22,12 +23,14 @@ func (n Notice) String() string {
 }
 
 // logEntry matches a line of a worker's log. The groups are the level, the message, and the details after the worker's name.
-var logEntry = regexp.MustCompile(`^time=\S+ level=(\w+) msg="(.*?)"(?: worker=\S+)?( .*)?$`)
+var logEntry = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^time=\S+ level=(\w+) msg="(.*?)"(?: worker=\S+)?( .*)?$`)
+})
 
 // noticeOf converts a line from the standard error of a worker: an entry of its log, or a message.
 func noticeOf(host, line string) Notice {
 	var level slog.Level
-	parts := logEntry.FindStringSubmatch(line)
+	parts := logEntry().FindStringSubmatch(line)
 	switch {
 	case parts == nil || level.UnmarshalText([]byte(parts[1])) != nil:
 		return Notice{host, slog.LevelWarn, strings.TrimPrefix(line, "farm: ")}

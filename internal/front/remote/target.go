@@ -24,7 +24,9 @@ var sshOptions = []string{"-T", "-a", "-x", "-o", "BatchMode=yes", "-o", "ClearA
 var laterOptions = []struct{ keyword, value string }{{"stdinnull", "no"}, {"sessiontype", "default"}, {"forkafterauthentication", "no"}}
 
 // withPort matches HOST:PORT and USER@HOST:PORT, but no IPv6 address.
-var withPort = regexp.MustCompile(`^([^:]+):(\d+)$`)
+var withPort = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([^:]+):(\d+)$`)
+})
 
 // target is a host as ssh knows it.
 type target struct {
@@ -38,9 +40,9 @@ type target struct {
 func newTarget(ctx context.Context, name string) *target {
 	t := &target{destination: name}
 	t.settings = sync.OnceValue(func() map[string]string { return t.readSettings(ctx) })
-	if parts := withPort.FindStringSubmatch(name); parts != nil {
+	if parts := withPort().FindStringSubmatch(name); parts != nil {
 		machine := t.readSettings(ctx)["hostname"]
-		if machine == "" || withPort.MatchString(machine) {
+		if machine == "" || withPort().MatchString(machine) {
 			t.options, t.destination = []string{"-p", parts[2]}, parts[1]
 		}
 	}

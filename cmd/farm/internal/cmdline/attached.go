@@ -4,12 +4,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/urfave/cli/v2"
 )
 
 // attachedNumber matches a flag of one letter that a number follows without a space.
-var attachedNumber = regexp.MustCompile(`^-([a-zA-Z])([0-9].*)$`)
+var attachedNumber = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^-([a-zA-Z])([0-9].*)$`)
+})
 
 // SeparateNumbers turns a flag such as -j8 into -j=8, which the library can parse. It changes neither the values of
 // flags nor the arguments of a verb. args begin with the name of the program.
@@ -17,7 +20,7 @@ func SeparateNumbers(app *cli.App, args []string) []string {
 	args = slices.Clone(args)
 	verb := &cli.Command{Flags: app.Flags, Subcommands: app.Commands}
 	for i := 1; i < len(args) && args[i] != "--" && verb != nil; i++ {
-		switch m := attachedNumber.FindStringSubmatch(args[i]); {
+		switch m := attachedNumber().FindStringSubmatch(args[i]); {
 		case args[i] == "-" || !strings.HasPrefix(args[i], "-"):
 			verb = verb.Command(args[i])
 		case takesValue(verb, strings.TrimLeft(args[i], "-")):

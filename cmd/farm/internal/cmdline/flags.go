@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -173,7 +174,9 @@ func FlagText(f cli.Flag) string {
 	return text + "\t" + usage
 }
 
-var wrongValue = regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
+var wrongValue = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
+})
 
 // otherSpellings has flags that users know from other commands and programs, with the flag that they mean.
 var otherSpellings = map[string]string{
@@ -182,11 +185,13 @@ var otherSpellings = map[string]string{
 }
 
 // concurrencyFlag matches the flags with which other programs limit their processes.
-var concurrencyFlag = regexp.MustCompile(`^(P[0-9]*|j[-+].*|max-procs|parallel|concurrency)$`)
+var concurrencyFlag = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(P[0-9]*|j[-+].*|max-procs|parallel|concurrency)$`)
+})
 
 // FlagError returns the error for wrong flags of a verb. verbs has all verbs of farm, and err is the error of the flag parser.
 func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) error {
-	if m := wrongValue.FindStringSubmatch(err.Error()); m != nil {
+	if m := wrongValue().FindStringSubmatch(err.Error()); m != nil {
 		value, name, reason := m[1], m[2], m[3]
 		if reason == "parse error" {
 			reason = "is not a number"
@@ -209,7 +214,7 @@ func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) e
 	has := func(dashed string) bool {
 		return slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == dashed })
 	}
-	if concurrencyFlag.MatchString(name) && has("--jobs") {
+	if concurrencyFlag().MatchString(name) && has("--jobs") {
 		hint = "; -j N runs at most N inputs at once"
 	} else if has(meant) {
 		hint = fmt.Sprintf("; did you mean %s?", otherSpellings[name])

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/BurntSushi/toml"
 	"github.com/urfave/cli/v2"
@@ -27,7 +28,9 @@ const maxSettingsBytes = 1 << 20
 
 // serviceVariable matches the variables that Kubernetes sets for each service. They begin with
 // a settingPrefix if a service has a name such as farm-node.
-var serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$`)
+var serviceVariable = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$`)
+})
 
 // alternativeFlags has the flags that exclude each other. Each overrides the other in a weaker source.
 var alternativeFlags = map[string][]string{"secret": {"token"}, "token-file": {"token"}, "token": {"secret", "token-file"}}
@@ -88,7 +91,7 @@ func environmentSettings(prefix string, flags []cli.Flag, environment []string) 
 		if f := findFlag(flags, name); f != nil {
 			// Values that come from files often keep their line end.
 			settings = append(settings, nodeSetting{f, []string{strings.TrimRight(value, "\r\n")}, variable})
-		} else if !serviceVariable.MatchString(variable) {
+		} else if !serviceVariable().MatchString(variable) {
 			ignored = append(ignored, unknownSetting(flags, variable, name, settingVariable))
 		}
 	}

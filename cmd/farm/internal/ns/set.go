@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
@@ -71,7 +72,9 @@ func setIDFlag() cli.Flag {
 }
 
 // unusualKey matches the end of a key in JSON that encoding/json may not accept as the tag of a field.
-var unusualKey = regexp.MustCompile(`(?:[^\pL\p{Nd}!#$%&()*+\-./:;<=>?@[\]^_{|}~ "][^"]*|\\"[^"]*)"\s*:`)
+var unusualKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?:[^\pL\p{Nd}!#$%&()*+\-./:;<=>?@[\]^_{|}~ "][^"]*|\\"[^"]*)"\s*:`)
+})
 
 // valueFromArgs returns the value that the command line describes: its last argument, standard
 // input, or the files of --in.
@@ -88,7 +91,7 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 			return nil, err
 		}
 		mayLackValue := strings.Contains(args[2], "null") || strings.Contains(args[2], "{")
-		needsReader := unusualKey.MatchString(args[2]) || (mayLackValue && !v.Preview)
+		needsReader := unusualKey().MatchString(args[2]) || (mayLackValue && !v.Preview)
 		if needsReader && utf8.ValidString(args[2]) {
 			v.UseArgument(args[2]) // the reader of files knows the field of such a key, and reports a null or missing key that becomes 0
 		} else {

@@ -30,10 +30,14 @@ const (
 )
 
 // accepted matches the line in which salloc names its job.
-var accepted = regexp.MustCompile(`(?:Pending|Granted) job allocation (\d+)`)
+var accepted = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?:Pending|Granted) job allocation (\d+)`)
+})
 
 // revoked matches the line in which salloc reports the end of its job.
-var revoked = regexp.MustCompile(`Job allocation \d+ has been revoked`)
+var revoked = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`Job allocation \d+ has been revoked`)
+})
 
 // ErrSeveralNodes is the error for an allocation of which a worker could use only a part.
 var ErrSeveralNodes = errors.New("the options give several nodes: " + oneMachine)
@@ -97,7 +101,7 @@ func (a *Allocation) follow(output io.Reader) {
 func (a *Allocation) read(line string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	fields, job := strings.Fields(line), accepted.FindStringSubmatch(line)
+	fields, job := strings.Fields(line), accepted().FindStringSubmatch(line)
 	switch {
 	case len(fields) == 4 && fields[0] == grantWord && a.node == "":
 		a.id, a.several, a.node = fields[1], fields[2] != "1", fields[3]
@@ -129,7 +133,7 @@ func (a *Allocation) Node() string {
 func (a *Allocation) Revoked() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.words, revoked.MatchString)
+	return slices.ContainsFunc(a.words, revoked().MatchString)
 }
 
 // Await waits for the grant, however long that takes. If salloc ends without a grant, the error has its words.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -64,14 +65,16 @@ func (a *Allocation) Limits(ctx context.Context) (Limits, error) {
 	return parseLimits(out), err
 }
 
-var memoryText = regexp.MustCompile(`[ ,]mem=([\d.]+)([MGTP])`)
+var memoryText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`[ ,]mem=([\d.]+)([MGTP])`)
+})
 
 func parseLimits(line string) (l Limits) {
 	end, _, _ := strings.Cut(line, " ")
 	if seconds, err := strconv.ParseInt(end, 10, 40); err == nil {
 		l.End = time.Unix(seconds, 0)
 	}
-	if m := memoryText.FindStringSubmatch(line); m != nil && m[1]+m[2] != "1M" { // the size of a node whose memory nobody has configured
+	if m := memoryText().FindStringSubmatch(line); m != nil && m[1]+m[2] != "1M" { // the size of a node whose memory nobody has configured
 		n, _ := strconv.ParseFloat(m[1], 64) // 0 is no limit
 		l.MemoryMiB = int64(n * float64(int64(1)<<(10*strings.Index("MGTP", m[2]))))
 	}
