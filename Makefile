@@ -6,7 +6,7 @@ GO     ?= go
 # Flags of "go test" for "make test", test-exact, test-outer, test-long, test-gate, test-rest and test-search, such as "-p 4".
 TEST   ?=
 # The race detector is slow, so "make test-race" checks only the packages in these folders that start goroutines.
-FOLDERS = fsm replica worker tasks $(filter-out %/front %/tables,$(wildcard internal/*)) internal/front/remote cmd/farm/internal/lineedit
+FOLDERS = fsm replica worker tasks $(filter-out %/tables,$(wildcard internal/*)) cmd/farm/internal/front/remote cmd/farm/internal/lineedit
 STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
 RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(FOLDERS))))))
 # The same for "make test-race-core": the way of a task through client, node and worker.
@@ -86,12 +86,12 @@ test-renamed: ## build farm under another module path, and open the data of all 
 
 .PHONY: test-jupyter
 test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with nbconvert and jupyter_kernel_test on PATH
-	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./internal/front/jupyter -jupyter
+	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./cmd/farm/internal/front/jupyter -jupyter
 
 .PHONY: test-tables
 test-tables: ## exchange tables with other programs; needs python3 with pyarrow, pandas, duckdb and openpyxl
 	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
-	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./internal/front/jupyter -tables
+	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./cmd/farm/internal/front/jupyter -tables
 
 .PHONY: test-libraries
 test-libraries: program-runtime ## keep the types of real libraries in fields, with a new process for each call; downloads their modules

@@ -12,9 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/node"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
 	"farm/internal/work/bug"
 	"farm/internal/work/engines"
 	"farm/localfarm"

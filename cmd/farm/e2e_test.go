@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/front/view"
 	"farm/localfarm"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/api"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/manual"
-	"farm/internal/front/console"
 	"farm/namespace"
 )
 

@@ -20,8 +20,8 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/net/hosts"
-	"farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/manual"
-	"farm/internal/front/console"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/localfarm"
 	"farm/tasks"
 )

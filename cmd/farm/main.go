@@ -21,9 +21,9 @@ import (
 	"farm/chaos"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/node"
 	"farm/internal/base/sys/gcpace"
-	"farm/internal/front/console"
 	"farm/worker"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // brokenWriter returns an error after capacity bytes, as a file does.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // columnNames returns different names with the signs that JSON tags and tables treat specially.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/dev/faketime"
-	"farm/internal/front/console"
 )
 
 // A command whose --timeout is over ends with exit code 3 and names the operation for which

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -46,12 +46,12 @@ var gateChoices = map[string]choice{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm",
 		"TestReadmeOnYaegiAndBoltDB",
 	}},
-	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
-	"farm/examples/billing":       {except: []string{"TestProduction"}},
-	"farm/examples/magnet":        {except: []string{"TestShowcase"}},
-	"farm/examples/tickets":       {except: []string{"TestLargeSale"}},
-	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
-	"farm/internal/front/jupyter": {only: []string{
+	"farm/examples/accounts":               {except: []string{"TestTenThousandAccounts"}},
+	"farm/examples/billing":                {except: []string{"TestProduction"}},
+	"farm/examples/magnet":                 {except: []string{"TestShowcase"}},
+	"farm/examples/tickets":                {except: []string{"TestLargeSale"}},
+	"farm/cmd/farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
+	"farm/cmd/farm/internal/front/jupyter": {only: []string{
 		"TestCompletionAndInspection", "TestGroupComputesLikeOneProcess", "TestInterrupt", "TestLoopOfANotebook", "TestMap", "TestOutputAndErrors",
 		"TestNotebookStartsAgain",
 	}},

@@ -12,9 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
-	"farm/internal/front/view"
 	"farm/tasks"
 )
 

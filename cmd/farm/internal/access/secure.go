@@ -9,8 +9,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/credential"
-	"farm/internal/front/view"
 	"farm/tasks"
 )
 

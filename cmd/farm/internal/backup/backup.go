@@ -15,9 +15,9 @@ import (
 	"farm/backup"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/usage"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/usage"
+	"farm/cmd/farm/internal/front/view"
 	"farm/tasks"
 )
 

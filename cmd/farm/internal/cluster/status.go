@@ -14,9 +14,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/text"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/work/label"
 	"farm/internal/work/trouble"
 	"farm/tasks"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/front/console"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/tasks"
 )
 

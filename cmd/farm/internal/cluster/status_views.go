@@ -12,9 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/front/view"
 	"farm/tasks"
 )
 

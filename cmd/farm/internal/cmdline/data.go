@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/internal/tables/records"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -3,7 +3,7 @@ package cmdline
 import (
 	"errors"
 
-	"farm/internal/front/usage"
+	"farm/cmd/farm/internal/front/usage"
 	"farm/tasks"
 )
 

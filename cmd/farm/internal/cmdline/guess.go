@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/front/usage"
+	"farm/cmd/farm/internal/front/usage"
 )
 
 // SimilarFlag returns the name of the flag that the user has probably mistyped or shortened, or "".

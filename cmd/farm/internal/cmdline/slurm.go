@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/front/remote"
-	"farm/internal/front/remote/slurm"
+	"farm/cmd/farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/remote/slurm"
 )
 
 // Slurm has the values of --slurm and --allocations.

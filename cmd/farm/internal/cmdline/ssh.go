@@ -3,7 +3,7 @@ package cmdline
 import (
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/remote"
 )
 
 // SSHFlag returns --ssh, which sets hosts to a list without repetitions.

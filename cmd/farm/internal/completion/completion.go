@@ -15,9 +15,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/manual"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"

@@ -14,10 +14,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/net/hosts"
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
-	"farm/internal/front/console"
 	"farm/internal/resources/offer"
 	"farm/internal/work/engines"
 	"farm/localfarm"

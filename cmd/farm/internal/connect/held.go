@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/text"
-	"farm/internal/front/console"
 	"farm/internal/work/feature"
 	"farm/tasks"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // logStoreVariable is the environment variable that chooses the log store of a new local farm.

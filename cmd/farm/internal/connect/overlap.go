@@ -3,8 +3,8 @@ package connect
 import (
 	"context"
 
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/text"
-	"farm/internal/front/console"
 	"farm/tasks"
 )
 

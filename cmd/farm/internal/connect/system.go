@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/work/kinds"
 	"farm/localfarm"
 )

@@ -13,10 +13,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/cron"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/label"
 	"farm/namespace"

@@ -12,9 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/run/program/deploycheck"
 	"farm/internal/work/kinds"
 	"farm/tasks"

@@ -16,7 +16,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/resources/offer"
 	"farm/internal/work/bug"
 	"farm/localfarm"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/httpapi"
 	"farm/internal/base/net/ports"
-	"farm/internal/front/httpapi"
 	"farm/localfarm"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
-	"farm/internal/front/console"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

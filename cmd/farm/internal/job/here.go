@@ -12,11 +12,11 @@ import (
 	"unicode"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/command/argv"
 	"farm/internal/command/named"
-	"farm/internal/front/console"
-	"farm/internal/front/datafile"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
-	"farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/internal/tables/records"
 	"farm/tasks"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/feature"
 	"farm/tasks"

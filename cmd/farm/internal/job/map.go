@@ -8,8 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/usage"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/usage"
 	"farm/tasks"
 )
 

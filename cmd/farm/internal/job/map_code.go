@@ -6,9 +6,9 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text/jsonfit"
-	"farm/internal/front/datafile"
 	"farm/internal/run/jobcode"
 	"farm/internal/tables/records"
 	"farm/internal/work/finding"

@@ -8,9 +8,9 @@ import (
 	"io"
 	"iter"
 
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/text/plainjson"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/tables/records"
 	"farm/internal/work/wording"
 	"farm/tasks"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
-	"farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
 	"farm/tasks"
 )
 

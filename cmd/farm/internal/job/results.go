@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
-	"farm/internal/front/datafile"
 	"farm/internal/run/jobcode"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"

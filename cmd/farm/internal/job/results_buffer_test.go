@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/tasks"
 )
 

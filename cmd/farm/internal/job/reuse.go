@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

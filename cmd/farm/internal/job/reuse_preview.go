@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/datafile"
 )
 
 // previewReuse prints the first command lines like any preview, and then names each input that would run. It creates no farm.

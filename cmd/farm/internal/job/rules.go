@@ -13,7 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -11,10 +11,10 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
 	"farm/internal/command/argv"
-	"farm/internal/front/console"
 	"farm/internal/tables/records"
 	"farm/tasks"
 )

@@ -7,9 +7,9 @@ import (
 	"io"
 	"strings"
 
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/internal/base/text"
 	"farm/internal/command/argv"
-	"farm/internal/front/datafile"
 	"farm/internal/tables/records"
 	"farm/tasks"
 )

@@ -15,8 +15,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/remote"
-	"farm/internal/front/remote/slurm"
+	"farm/cmd/farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/remote/slurm"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"

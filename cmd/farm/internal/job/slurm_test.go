@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/remote"
 	"farm/internal/work/label"
 	"farm/tasks"
 	"farm/tasks/taskstest"

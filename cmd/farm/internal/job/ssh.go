@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/remote"
 	"farm/internal/base/sys/localdir"
-	"farm/internal/front/remote"
 	"farm/internal/work/kinds"
 	"farm/internal/work/waiting"
 	"farm/tasks"

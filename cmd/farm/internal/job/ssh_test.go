@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/remote"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/work/straggler"
 	"farm/tasks"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 type actions struct {

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // These are numbers of columns.

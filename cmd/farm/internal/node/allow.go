@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/remote"
 	"farm/internal/resources"
 	"farm/worker"
 )

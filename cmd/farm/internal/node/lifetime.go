@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/run/agent"

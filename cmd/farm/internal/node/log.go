@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // logOptions are the settings of the log of a node or worker.

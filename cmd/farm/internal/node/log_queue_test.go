@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // stalledPipe accepts nothing until open is closed.

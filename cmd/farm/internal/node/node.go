@@ -17,8 +17,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/sys/gcpace"
-	"farm/internal/front/console"
 	"farm/internal/resources/offer"
 	"farm/replica"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/replica"
 )
 

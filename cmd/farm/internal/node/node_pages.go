@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/httpapi"
 	"farm/dashboard"
-	"farm/internal/front/httpapi"
 )
 
 // pageOptions are the settings of the dashboard that a node serves.

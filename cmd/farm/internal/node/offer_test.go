@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/resources"
 	"farm/replica"
 	"farm/worker"

@@ -13,10 +13,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/remote/tunnel"
 	"farm/internal/credential"
-	"farm/internal/front/console"
-	"farm/internal/front/remote"
-	"farm/internal/front/remote/tunnel"
 	"farm/internal/work/kinds"
 )
 

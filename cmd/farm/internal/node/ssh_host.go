@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/remote/tunnel"
+	"farm/cmd/farm/internal/front/remote/tunnel"
 	"farm/worker"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/front/console"
-	"farm/internal/front/remote"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/remote"
 )
 
 func TestOnlyATerminalGetsPlainMessagesAboutHosts(t *testing.T) {

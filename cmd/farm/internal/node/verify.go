@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/replica"
 )
 

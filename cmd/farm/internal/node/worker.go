@@ -17,10 +17,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/credential"
-	"farm/internal/front/console"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/resources/offer"
 	"farm/internal/work/label"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/credential"
-	"farm/internal/front/console"
 )
 
 func TestWorkerSettings(t *testing.T) {

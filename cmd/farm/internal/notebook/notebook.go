@@ -6,8 +6,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/jupyter"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/jupyter"
 	"farm/internal/work/names"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/namespace"
 	"farm/tasks"
 )

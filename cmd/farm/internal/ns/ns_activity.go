@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/text/present"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/usage"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/sys/atomicfile"
-	"farm/internal/front/usage"
-	"farm/internal/front/view"
 	"farm/internal/tables/records"
 	"farm/namespace"
 	"farm/tasks"

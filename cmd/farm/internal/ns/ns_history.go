@@ -7,7 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/datafile"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/tables/records"
 	"farm/internal/work/rerun"
 	"farm/tasks"

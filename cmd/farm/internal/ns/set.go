@@ -14,8 +14,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/internal/tables/records"
 	"farm/internal/work/rerun"
 	"farm/tasks"

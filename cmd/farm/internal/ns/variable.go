@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/internal/tables/records"
 	"farm/namespace"
 	"farm/tasks"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/assist"
+	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/assist"
-	"farm/internal/front/console"
 	"farm/internal/work/awaited"
 	"farm/tasks"
 )

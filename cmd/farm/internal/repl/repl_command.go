@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )

@@ -15,8 +15,8 @@ import (
 
 	"farm/bench"
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/sys/gcpace"
-	"farm/internal/front/console"
 )
 
 type actions struct {

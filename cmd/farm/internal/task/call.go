@@ -14,8 +14,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/datafile"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

@@ -12,9 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/assist"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/assist"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"

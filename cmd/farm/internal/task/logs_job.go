@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/tasks"
 )
 

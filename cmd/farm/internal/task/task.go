@@ -14,10 +14,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text/present"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/caution"
 	"farm/internal/work/kinds"

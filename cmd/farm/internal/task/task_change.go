@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/work/source"
 	"farm/tasks"
 )

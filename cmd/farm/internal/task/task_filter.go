@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/internal/work/source"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/work/caution"
 	"farm/tasks"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/front/console"
-	"farm/internal/front/view"
 	"farm/internal/resources"
 	"farm/internal/work/feature"
 	"farm/tasks"

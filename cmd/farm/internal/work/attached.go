@@ -15,10 +15,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/usage"
 	"farm/internal/chunk/bundle"
 	"farm/internal/credential"
-	"farm/internal/front/console"
-	"farm/internal/front/usage"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
 	"farm/tasks"

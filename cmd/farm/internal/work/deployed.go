@@ -3,7 +3,7 @@ package work
 import (
 	"context"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/run/program/gobuild"
 	"farm/tasks"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/usage"
+	"farm/cmd/farm/internal/front/usage"
 	"farm/tasks"
 )
 

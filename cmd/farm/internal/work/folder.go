@@ -14,7 +14,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/run/program/gobuild"
 	"farm/internal/work/kinds"
 	"farm/tasks"

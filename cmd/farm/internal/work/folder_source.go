@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/run/program/gobuild"
 	"farm/namespace"
 	"farm/tasks"

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 func TestSlowStepSpeaksInAPipe(t *testing.T) {

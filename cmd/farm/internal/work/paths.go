@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 // maxSearchedBytes is the greatest size of a shared file in which adviseOnPaths looks for the paths of the others.

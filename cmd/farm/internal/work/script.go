@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
-	"farm/internal/front/console"
 )
 
 // ShellFlag returns the flag that lets /bin/sh run a command.

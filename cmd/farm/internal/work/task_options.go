@@ -12,9 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/assist"
-	"farm/internal/front/console"
-	"farm/internal/front/datafile"
+	"farm/cmd/farm/internal/front/assist"
+	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/internal/run/program/gobuild"
 	"farm/internal/tables/records"
 	"farm/internal/taskopts"

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync"
 
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
-	"farm/internal/front/console"
 )
 
 // Surroundings describes where a command runs.

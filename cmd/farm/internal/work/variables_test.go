@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 )
 
 func TestWarnOfVariables(t *testing.T) {

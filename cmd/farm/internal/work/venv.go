@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
 	"farm/internal/command/venv"
-	"farm/internal/front/console"
 )
 
 // WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command in a virtual environment,

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/front/console"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"

@@ -1,0 +1,182 @@
+package datafile
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/sys/atomicfile"
+	"farm/internal/tables/codecs"
+	"farm/internal/tables/records"
+	"farm/internal/tables/tablefile"
+)
+
+// Output is a data file that is being written. Finish completes its content, and Commit then puts it in the place
+// of the old file. The caller must call Discard.
+type Output struct {
+	*atomicfile.File
+	content    records.Output
+	buffered   *bufio.Writer
+	compressor io.WriteCloser // nil if the file is not compressed, and after a part that was
+}
+
+// CreateOutput begins a file with the content that its name promises.
+func CreateOutput(path string, content records.Output) (*Output, error) {
+	file, err := atomicfile.Create(path, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	o := &Output{File: file, content: content, buffered: bufio.NewWriter(file)}
+	if o.compressor, err = codecs.Compress(o.buffered, content.Compression); err != nil {
+		o.Discard()
+		return nil, err
+	}
+	return o, nil
+}
+
+// Write adds bytes to the content.
+func (o *Output) Write(b []byte) (n int, err error) {
+	if o.content.Compression == "" {
+		return o.buffered.Write(b)
+	}
+	if o.compressor == nil {
+		if o.compressor, err = codecs.Compress(o.buffered, o.content.Compression); err != nil {
+			return 0, err
+		}
+	}
+	return o.compressor.Write(b)
+}
+
+// WritePart is like Write for the whole output of a command. If that has the compression of the file, it is not compressed
+// again, because such parts can follow each other.
+func (o *Output) WritePart(b []byte) (int, error) {
+	if !o.content.HasCompression(b) {
+		return o.Write(b)
+	}
+	if o.compressor != nil {
+		if err := o.compressor.Close(); err != nil {
+			return 0, err
+		}
+		o.compressor = nil
+	}
+	return o.buffered.Write(b)
+}
+
+// Finish writes the end of the content.
+func (o *Output) Finish() error {
+	if o.compressor != nil {
+		if err := o.compressor.Close(); err != nil {
+			return err
+		}
+	}
+	return o.buffered.Flush()
+}
+
+// WriteTable writes a table as the content. The notes tell the user about the values that it changed. With rawCSV,
+// texts that look like formulas stay as they are.
+func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err error) {
+	switch o.content.Format {
+	case records.Parquet:
+		changes, err := tablefile.WriteParquet(o, t)
+		return changeNotes(changes, "microseconds"), err
+	case records.XLSX:
+		changes, err := tablefile.WriteXLSX(o, t)
+		return changeNotes(changes, "milliseconds"), err
+	default:
+		n, err := t.WriteText(o, o.content.Format, rawCSV)
+		return countNote(nil, n, "text", "farm put ' before %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged"), err
+	}
+}
+
+// changeNotes describes the changes in a file that stores times in a unit.
+func changeNotes(c tablefile.Changes, unit string) (notes []string) {
+	notes = columnNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
+	notes = columnNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
+	notes = columnNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
+	notes = columnNote(notes, c.CutTimes, "time", "farm cut %s to whole "+unit+"; .jsonl and .csv keep all digits")
+	for _, column := range c.Misfits {
+		notes = append(notes, fmt.Sprintf("the column %q holds JSON, because one of its values does not fit its declared type", column))
+	}
+	notes = countNote(notes, c.LastZeros, "output", "farm wrote %s as text, which a spreadsheet does not add up, because a number would lose the last zero, as 3.10 does; "+
+		"for numbers, print them without such zeros")
+	if c.Printed != nil {
+		notes = append(notes, printedNote(c.Printed))
+	}
+	for _, column := range c.OnlyWhole {
+		notes = append(notes, fmt.Sprintf("the lists or maps are only in the column %q, because a column for each element or key would make the file too large", column))
+	}
+	for _, r := range c.Renamed {
+		notes = append(notes, fmt.Sprintf("two columns would have the name %q, so farm calls one of them %q", r.From, r.To))
+	}
+	return notes
+}
+
+// printedNote explains the type of a column with the outputs of a command.
+func printedNote(p *tablefile.PrintedType) string {
+	if p.Numbers {
+		return fmt.Sprintf("the column %q holds numbers, because every output is a number; with other outputs it would hold text", p.Column)
+	}
+	return fmt.Sprintf("the column %q holds text and no numbers, because only text keeps the output %.40q as it is", p.Column, p.Text)
+}
+
+// TypeNote names the columns whose values are text in JSON, but have a type of their own in the file. It returns ""
+// if there are none.
+func (o *Output) TypeNote(t *records.Table) string {
+	var names []string
+	for i, name := range t.Columns() {
+		s := t.Schema(i)
+		if _, spread := t.Spreading(i); spread {
+			s = s.Elem
+		}
+		if s != nil && hasOwnType(s, o.content.Format) {
+			names = append(names, strconv.Quote(name))
+		}
+	}
+	if len(names) == 0 || t.Len() == 0 {
+		return ""
+	}
+	const mostNames = 5
+	if len(names) > mostNames {
+		names = append(names[:mostNames], "…")
+	}
+	return fmt.Sprintf("the values in %s have the types of the format, and are not written as in JSON; .jsonl and .csv keep that form", strings.Join(names, ", "))
+}
+
+// hasOwnType reports whether a format stores the values of a schema in another form than their JSON.
+func hasOwnType(s *records.Schema, f records.Format) bool {
+	switch f {
+	case records.XLSX:
+		return s.Kind == records.Time
+	case records.Parquet:
+		return s.Kind == records.Time || s.Kind == records.Bytes || s.Duration || s.Elem != nil || len(s.Fields) > 0
+	default:
+		return false
+	}
+}
+
+// countNote appends a note about n things, unless there are none.
+func countNote(notes []string, n int, thing, format string) []string {
+	if n == 0 {
+		return notes
+	}
+	return append(notes, fmt.Sprintf(format, fmt.Sprintf("%d %s", n, console.Plural(n, thing))))
+}
+
+// columnNote is like countNote, and also names the columns.
+func columnNote(notes []string, c tablefile.Count, thing, format string) []string {
+	if c.Values == 0 {
+		return notes
+	}
+	var names []string
+	for _, column := range c.Columns {
+		names = append(names, strconv.Quote(column))
+	}
+	if c.More {
+		names = append(names, "…")
+	}
+	things := fmt.Sprintf("%d %s in %s", c.Values, console.Plural(c.Values, thing), strings.Join(names, ", "))
+	return append(notes, fmt.Sprintf(format, things))
+}

@@ -1,0 +1,44 @@
+package jupyter
+
+import (
+	"flag"
+
+	"farm/cmd/farm/internal/front/datafile"
+)
+
+// magicOptions are the options that a line such as "%plot --bins 5 hist x" sets.
+type magicOptions struct {
+	data              datafile.Settings // of %load
+	rawCSV, rowPerKey bool              // of %save
+	title             string            // of %plot
+	bins              int               // of %plot
+	onceID            string            // of %scatter and %push
+	px                pxOptions
+}
+
+func loadFlags(f *flag.FlagSet, o *magicOptions) {
+	f.StringVar(&o.data.Format, "format", "", "")
+	f.StringVar(&o.data.Sheet, "sheet", "", "")
+	f.StringVar(&o.data.Encoding, "encoding", "", "")
+	f.StringVar(&o.data.Separator, "separator", "", "")
+	f.StringVar(&o.data.Decimal, "decimal", "", "")
+	f.StringVar(&o.data.Dates, "dates", "", "")
+	f.StringVar(&o.data.Header, "header", "", "")
+	f.BoolVar(&o.data.NoQuotes, "no-quotes", false, "")
+	f.BoolVar(&o.data.KeepSpaces, "keep-spaces", false, "")
+	f.BoolVar(&o.data.Strict, "strict", false, "")
+	f.Func("missing", "", func(text string) error {
+		o.data.Missing = append(o.data.Missing, text)
+		return nil
+	})
+}
+
+func saveFlags(f *flag.FlagSet, o *magicOptions) {
+	f.BoolVar(&o.rawCSV, "raw-csv", false, "")
+	f.BoolVar(&o.rowPerKey, "row-per-key", false, "")
+}
+
+func plotFlags(f *flag.FlagSet, o *magicOptions) {
+	f.StringVar(&o.title, "title", "", "")
+	f.IntVar(&o.bins, "bins", 0, "")
+}
