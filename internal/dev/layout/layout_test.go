@@ -95,13 +95,12 @@ func upwardImports(pkg string, files map[string]string) []string {
 	var out []string
 	for _, imp := range slices.Sorted(maps.Keys(files)) {
 		own, isOwn := strings.CutPrefix(imp, module+"/")
-		isInterface := floor == len(floors)-1
 		switch {
 		case !isOwn:
 		case floorOf(own) > floor:
 			out = append(out, fmt.Sprintf("%s: %s imports %s from a higher floor", files[imp], pkg, imp))
-		case own == "tasks" && !isInterface:
-			out = append(out, fmt.Sprintf("%s: %s imports %s, which only the highest floor can", files[imp], pkg, imp))
+		case own == "tasks":
+			out = append(out, fmt.Sprintf("%s: %s imports %s, which stands above all floors", files[imp], pkg, imp))
 		}
 	}
 	return out
@@ -121,6 +120,9 @@ func checkFiles(pkg string, files map[string]string, uses []string, test bool) [
 func refusal(pkg, imp string, uses []string, test bool) string {
 	if imp == module { // cells and programs lie in many folders
 		return ""
+	}
+	if fits(front+"...", pkg) && fits("github.com/urfave/cli/...", imp) {
+		return "the interfaces know nothing of flags"
 	}
 	if own, ok := strings.CutPrefix(imp, module+"/"); ok {
 		if own != pkg && !fitsAny(uses, own) {
@@ -271,7 +273,7 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"internal/run/agent", "farm/internal/run/sandbox", "may import of farm only"},
 		{"internal/work/kinds", "farm/internal/command/argv", "from a higher floor"},
 		{"internal/command/argv", "farm/internal/chunk", "from a higher floor"},
-		{"internal/run/agent", "farm/tasks", "only the highest floor"},
+		{"internal/run/agent", "farm/tasks", "above all floors"},
 		{"internal/extra", "fmt", "has no place in the table"},
 		{"tasks", "farm/engine/cell", "tasks links farm/engine/cell"},
 		{"engine/cell", "farm/worker", "may import of farm only"},
@@ -280,7 +282,7 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"chaos", "farm/fsm", "may import of farm only"},
 		{"replica", "farm/cmd/farm", "may import of farm only"},
 		{"cmd/farm/internal/front/jupyter", "farm/cmd/farm/internal/connect", "may import of farm only"},
-		{"cmd/farm/internal/front/datafile", "github.com/urfave/cli/v2", "that module is for"},
+		{"cmd/farm/internal/front/datafile", "github.com/urfave/cli/v2", "know nothing of flags"},
 		{"tasks", "farm/internal/tables/tablefile", "may import of farm only"},
 		{"worker", "github.com/traefik/yaegi/interp", "that module is for"},
 		{"tasks", "github.com/hashicorp/raft", "that module is for"},

@@ -15,6 +15,9 @@ func shared(more ...string) []string {
 		"internal/run/checkpoint", "internal/run/jobcode", "internal/run/overlay", "internal/run/subtask")
 }
 
+// front is the folder of the interfaces. They serve the command, but know nothing of its flags.
+const front = "cmd/farm/internal/front/"
+
 // floors lists the folders of internal, from the lowest floor to the highest. Code imports only from its own floor and those
 // below. The first folder of a floor takes new packages. Most others keep their paths, because released signatures have their types.
 var floors = [][]string{
@@ -22,7 +25,6 @@ var floors = [][]string{
 	{"work", "credential", "nsimport", "resources", "tables", "taskopts"},
 	{"command"},
 	{"run", "chunk", "leaderstream"},
-	{"front"},
 }
 
 // groups narrows the imports of each group of packages in internal. An exception for a single package
@@ -65,15 +67,8 @@ var groups = []place{
 	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "internal/program/numbers", "internal/program/unsent", "internal/program/schema", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "internal/run/agent/...", uses: shared("internal/run/agent/...", "internal/leaderstream")},
-	{pkg: "cmd/farm/internal/front/assist", uses: shared("cmd/farm/internal/front/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: "internal/tables/records", uses: []string{"internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/base/text/...", "internal/base/sys/atomicfile"}},
-	{pkg: "cmd/farm/internal/front/remote/...", uses: []string{"cmd/farm/internal/front/remote/...", "cmd/farm/internal/front/usage", "internal/credential", "internal/base/net/hosts", "internal/resources", "internal/resources/offer",
-		"internal/command/batch", "internal/work/kinds", "internal/work/label", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
-	{pkg: "cmd/farm/internal/front/httpapi", uses: shared("cmd/farm/internal/front/console", "cmd/farm/internal/front/view", "tasks"), tests: []string{"cmd/farm/internal/front/jupyter/protocol", "localfarm"}},
-	{pkg: "cmd/farm/internal/front/jupyter/...", uses: shared("cmd/farm/internal/front/jupyter/...", "cmd/farm/internal/front/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},
-	{pkg: "cmd/farm/internal/front/datafile", uses: []string{"internal/tables/...", "cmd/farm/internal/front/console", "cmd/farm/internal/front/usage", "tasks", "internal/base/text/...", "internal/base/sys/atomicfile"}},
-	{pkg: "cmd/farm/internal/front/...", uses: shared("cmd/farm/internal/front/console", "tasks")},
 	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/base/net/hosts", "internal/base/sys/clock", "internal/base/sys/filelock"}},
 }
 
@@ -128,9 +123,16 @@ var places = []place{
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/run/sandbox"}},
 	{pkg: "examples/internal/site", uses: []string{"localfarm"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"farmtest", "localfarm", "tasks/taskstest", "internal/base/net/ports"}},
+	{pkg: front + "assist", uses: shared(front+"console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
+	{pkg: front + "remote/...", uses: []string{front + "remote/...", front + "usage", "internal/credential", "internal/base/net/hosts", "internal/resources", "internal/resources/offer",
+		"internal/command/batch", "internal/work/kinds", "internal/work/label", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
+	{pkg: front + "httpapi", uses: shared(front+"console", front+"view", "tasks"), tests: []string{front + "jupyter/protocol", "localfarm"}},
+	{pkg: front + "jupyter/...", uses: shared(front+"jupyter/...", front+"...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},
+	{pkg: front + "datafile", uses: []string{"internal/tables/...", front + "console", front + "usage", "tasks", "internal/base/text/...", "internal/base/sys/atomicfile"}},
+	{pkg: front + "...", uses: shared(front+"console", "tasks")},
 	{pkg: "cmd/farm/internal/lineedit", uses: []string{"internal/base/sys/durable"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
-		"cmd/farm/internal/front/...", "internal/tables/...",
+		"internal/tables/...",
 		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/run/program/deploycheck", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox", "scheduler"}},
 }
 
@@ -167,7 +169,7 @@ var outside = map[string][]string{
 	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/base/sys/boltfile"},
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
 	"github.com/hashicorp/go-msgpack":     {"replica/consensus"},
-	"github.com/hashicorp/yamux":          {"cmd/farm/internal/front/remote/tunnel"},
+	"github.com/hashicorp/yamux":          {front + "remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
 	"github.com/traefik/yaegi":            {"engine/yaegi/...", "engine/typeinfo/gen/blob", "namespace/value/internal/codec"},
 	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
@@ -177,11 +179,11 @@ var outside = map[string][]string{
 	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "compat", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
-	"golang.org/x/term":                   {"cmd/farm/internal/front/console", "cmd/..."},
+	"golang.org/x/term":                   {"cmd/..."},
 	"golang.org/x/text":                   {"internal/base/text/unicode15", "internal/base/text/present", "internal/tables/...", "cmd/..."},
-	"github.com/klauspost/compress":       {"internal/base/sys/atomicfile", "backup", "compat", "cmd/farm/internal/front/remote", "internal/tables/...", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/base/sys/atomicfile", "backup", "compat", "internal/tables/...", "cmd/..."},
 	"github.com/xuri/excelize":            {"internal/tables/tablefile", "compat/oracle"},
-	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/front/jupyter/...", "cmd/farm/internal/front/httpapi", "chaos", "compat/oracle"},
+	"github.com/go-zeromq/zmq4":           {front + "jupyter/...", front + "httpapi", "chaos", "compat/oracle"},
 	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "compat/oracle"},
 	"github.com/andybalholm/brotli":       {"internal/tables/tablefile"},
 	"github.com/pierrec/lz4":              {"internal/tables/tablefile"},
