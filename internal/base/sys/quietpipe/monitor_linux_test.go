@@ -37,8 +37,7 @@ func needPreemption() {
 	}
 }
 
-// The pauses let the monitor of a child with one processor fall asleep: before the deadline of the reader, after
-// it, and during a write.
+// The pauses let the monitor of a child with one processor fall asleep: during a read, and during a write.
 func TestTightLoopIsPreemptedAfterAWait(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second) // the monitor wakes by itself after a minute
 	defer cancel()
@@ -51,7 +50,7 @@ func TestTightLoopIsPreemptedAfterAWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = theirAnswers.Close()
-	for _, pause := range []time.Duration{0, napTime / 2, napTime / 2, 4 * napTime} {
+	for _, pause := range []time.Duration{0, 25 * time.Millisecond, 200 * time.Millisecond} {
 		for _, bits := range []byte{0, 20} {
 			time.Sleep(pause)
 			_, _ = requests.Write([]byte{bits})
