@@ -30,7 +30,17 @@ type arrivingAnswer struct {
 func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]scheduler.Command, error) {
 	var out []scheduler.Command
 	for _, piece := range pieces {
-		whole, err := x.joinPiece(piece, now, lock)
+		if piece.GetRest() > maxAnswer {
+			return out, wave.ErrPieces
+		}
+		if piece.GetRest() > 0 && !x.arriving.isPartial {
+			lock.Lock()
+			if c := x.admitAnswer(piece, now); c != nil {
+				out = append(out, c)
+			}
+			lock.Unlock()
+		}
+		whole, err := x.arriving.join(piece)
 		if err != nil {
 			return out, err
 		}
@@ -52,39 +62,31 @@ func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Tim
 	return out, nil
 }
 
-// joinPiece returns an answer after its last piece, unless the leader skips it.
-func (x *Session) joinPiece(piece *api.WavePiece, now time.Time, lock sync.Locker) ([]byte, error) {
-	in, rest := &x.arriving, piece.GetRest()
-	if rest > maxAnswer {
-		return nil, wave.ErrPieces
-	}
-	if !in.isPartial {
-		in.isSkipped = false
-		if rest > 0 {
-			lock.Lock()
-			in.isSkipped = !x.admitAnswer(piece.Data, len(piece.Data)+int(rest), now)
-			lock.Unlock()
-		}
-	}
-	in.isPartial = rest > 0
+// join returns an answer after its last piece, unless the leader skips it.
+func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
+	in.isPartial = piece.GetRest() > 0
 	if in.isSkipped {
+		in.isSkipped = in.isPartial
 		return nil, nil
 	}
-	return in.joiner.Add(piece.GetData(), rest, maxAnswer)
+	return in.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)
 }
 
-// admitAnswer reserves the memory for an answer of several pieces, and reports whether the leader wants it.
-func (x *Session) admitAnswer(head []byte, size int, now time.Time) bool {
-	place := wave.ReadPlace(wire.NewReader(head))
+// admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets the leader skip it.
+// It returns the command that this makes due, or nil.
+func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *scheduler.AdvanceSprint {
+	place := wave.ReadPlace(wire.NewReader(first.Data))
 	p, h := x.sprintOf(place.Sprint)
 	if p == nil || !p.awaits(h, place) {
-		return false
+		x.arriving.isSkipped = true
+		return nil
 	}
-	if !x.sprints.reserve(&x.arriving.reserved, size) {
-		p.refuseAnswer(now)
-		return false
+	if x.sprints.reserve(&x.arriving.reserved, len(first.Data)+int(first.Rest)) {
+		return nil
 	}
-	return true
+	x.arriving.isSkipped = true
+	p.refuseAnswer(now)
+	return p.nextCommand(now)
 }
 
 // sprintOf returns a running sprint and its holder for the worker, or nil if the session has no part in it.
