@@ -35,7 +35,7 @@ func (p *Plan) withoutSprints(has []string) []string {
 }
 
 // Answer implements attempts.Outbox.
-func (k *worker) Answer(encoded []byte) {
+func (k *worker) Answer(encoded wave.Encoding) {
 	for data, rest := range wave.Pieces(encoded) {
 		k.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
 	}

@@ -211,7 +211,7 @@ func (o *Outbox) Checkpoint(q *api.CheckpointRequest) {
 }
 
 // Answer adds an encoded wave.Answer. A large one takes many messages, and everything else can pass between them.
-func (o *Outbox) Answer(encoded []byte) {
+func (o *Outbox) Answer(encoded wave.Encoding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.open {
@@ -282,11 +282,10 @@ func (o *Outbox) take() (m *api.FromWorker, more bool) {
 		m.Checkpoints = append(m.Checkpoints, o.checkpoints[n])
 	}
 	o.checkpoints = slices.Delete(o.checkpoints, 0, n)
-	for n = 0; n < len(o.pieces) && size < batchBytes; n++ {
-		size += elementBytes + len(o.pieces[n].Data)
-		m.Pieces = append(m.Pieces, o.pieces[n])
+	if len(o.pieces) > 0 && size < batchBytes { // only one, because the codec then sends it without a copy
+		m.Pieces = []*api.WavePiece{o.pieces[0]}
+		o.pieces = slices.Delete(o.pieces, 0, 1)
 	}
-	o.pieces = slices.Delete(o.pieces, 0, n)
 	if len(o.reports)+len(o.checkpoints)+len(o.pieces) == 0 {
 		return m, false
 	}

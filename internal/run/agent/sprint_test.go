@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -33,7 +34,7 @@ func inSprint(task string, draft uint64, place *api.StepPlace) *api.Instruction 
 
 func batchOf(b wave.Batch) *api.Instruction {
 	b.Place = wave.Place{Sprint: 1, Round: 1}
-	return &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: b.Encode()}}}
+	return &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: slices.Concat(b.Encode()...)}}}
 }
 
 // The worker gets SIGTERM during a wave, and its last message needs chunks.

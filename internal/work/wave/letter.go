@@ -14,6 +14,9 @@ const (
 	argumentBytes = 24
 )
 
+// minSharedBytes is the size from which a copy of an argument costs more than two further messages of the stream.
+const minSharedBytes = 256 << 10
+
 // trustedLetters is the number of letters for which a decoder takes memory before it has seen them.
 const trustedLetters = 1 << 14
 
@@ -56,24 +59,65 @@ func SizeOf(list []Letter) int {
 	return n
 }
 
-// AppendLetters encodes a list.
-func AppendLetters(b []byte, list []Letter) []byte {
-	b = wire.AppendUint(slices.Grow(b, SizeOf(list)), uint64(len(list)))
+// encodeLetters returns head and the bytes of a list.
+func encodeLetters(head []byte, list []Letter) Encoding {
+	e := encoder{open: slices.Grow(head, copiedBytes(list))}
+	e.open = wire.AppendUint(e.open, uint64(len(list)))
 	for i := range list {
 		l, isRepeated := &list[i], repeats(list, i)
-		b = wire.AppendUint(b, uint64(l.From))
-		b = wire.AppendUint(b, uint64(l.To))
-		b = wire.AppendBool(b, isRepeated)
+		e.open = wire.AppendUint(e.open, uint64(l.From))
+		e.open = wire.AppendUint(e.open, uint64(l.To))
+		e.open = wire.AppendBool(e.open, isRepeated)
 		if !isRepeated {
-			b = wire.AppendString(b, l.Call)
-			b = frame.AppendBlobs(b, l.Inputs)
-			b = frame.AppendBlobs(b, l.Encoded)
+			e.open = wire.AppendString(e.open, l.Call)
+			e.addArguments(l.Inputs)
+			e.addArguments(l.Encoded)
 		}
 	}
-	return b
+	return append(e.done, e.open)
 }
 
-// ReadLetters is the opposite of AppendLetters. The arguments share the memory of the input. The caller must check the positions.
+// copiedBytes is like SizeOf without the shared arguments.
+func copiedBytes(list []Letter) int {
+	n := letterBytes * len(list)
+	for i := range list {
+		if l := &list[i]; !repeats(list, i) {
+			n += l.BodyBytes() - sharedBytesOf(l.Inputs) - sharedBytesOf(l.Encoded)
+		}
+	}
+	return n
+}
+
+func sharedBytesOf(arguments [][]byte) (n int) {
+	for _, b := range arguments {
+		if len(b) >= minSharedBytes {
+			n += len(b)
+		}
+	}
+	return n
+}
+
+// encoder builds an Encoding.
+type encoder struct {
+	done Encoding
+	open []byte // the bytes after done
+}
+
+// addArguments writes the format of frame.AppendBlobs.
+func (e *encoder) addArguments(list [][]byte) {
+	e.open = wire.AppendUint(e.open, uint64(len(list)))
+	for _, b := range list {
+		if len(b) < minSharedBytes {
+			e.open = wire.AppendBytes(e.open, b)
+			continue
+		}
+		e.open = wire.AppendUint(e.open, uint64(len(b)))
+		e.done = append(e.done, e.open, b)
+		e.open = e.open[len(e.open):] // the rest of the same buffer
+	}
+}
+
+// ReadLetters is the opposite of encodeLetters. The arguments share the memory of the input. The caller must check the positions.
 //
 // Three bytes can decode to a hundred. So it leaves the letters beyond MaxLetters unread, which wire.Reader.Done refuses.
 func ReadLetters(r *wire.Reader) []Letter {

@@ -3,6 +3,7 @@ package wave
 import (
 	"errors"
 	"iter"
+	"slices"
 )
 
 const (
@@ -15,15 +16,24 @@ const (
 // ErrPieces means that pieces do not fit together, or exceed their limit.
 var ErrPieces = errors.New("the pieces of a wave are invalid")
 
-// Pieces cuts a batch or an answer into messages of a stream. Each comes with the number of bytes after it.
-func Pieces(whole []byte) iter.Seq2[[]byte, uint64] {
+// Encoding has the bytes of a batch or an answer in several slices. A large argument is a slice of its own, and
+// shares the memory of its letter.
+type Encoding [][]byte
+
+// Pieces cuts an encoding into messages of a stream. Each comes with the number of bytes after it.
+func Pieces(e Encoding) iter.Seq2[[]byte, uint64] {
 	return func(yield func([]byte, uint64) bool) {
-		for rest := whole; len(rest) > 0; {
-			n := min(len(rest), PieceBytes)
-			if !yield(rest[:n:n], uint64(len(rest)-n)) {
-				return
+		rest := 0
+		for _, b := range e {
+			rest += len(b)
+		}
+		for _, b := range e {
+			for piece := range slices.Chunk(b, PieceBytes) {
+				rest -= len(piece)
+				if !yield(piece, uint64(rest)) {
+					return
+				}
 			}
-			rest = rest[n:]
 		}
 	}
 }

@@ -73,12 +73,12 @@ type Batch struct {
 }
 
 // Encode returns the bytes of a batch.
-func (b *Batch) Encode() []byte {
+func (b *Batch) Encode() Encoding {
 	p := b.Place.append(nil)
 	p = wire.AppendBool(append(p, byte(b.Order)), b.Unheard)
 	p = frame.AppendStrings(p, b.Members)
 	p = wire.AppendUint(p, b.Room)
-	return AppendLetters(p, b.Letters)
+	return encodeLetters(p, b.Letters)
 }
 
 // DecodeBatch is the opposite of Encode. The letters share the memory of the input.
@@ -142,7 +142,7 @@ type Answer struct {
 }
 
 // Encode returns the bytes of an answer.
-func (a *Answer) Encode() []byte {
+func (a *Answer) Encode() Encoding {
 	p := a.Place.append(nil)
 	p = wire.AppendString(p, a.Lost)
 	p = append(p, byte(a.Exit))
@@ -154,7 +154,7 @@ func (a *Answer) Encode() []byte {
 		p = wire.AppendUint(p, uint64(n.Position))
 		p = wire.AppendBytes(p, n.Outcome)
 	}
-	return AppendLetters(p, a.Letters)
+	return encodeLetters(p, a.Letters)
 }
 
 // DecodeAnswer is the opposite of Encode. The notes and letters share the memory of the input.

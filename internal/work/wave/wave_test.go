@@ -40,27 +40,27 @@ func TestEncodingKeepsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got, err := DecodeBatch(batch.Encode()); err != nil || !reflect.DeepEqual(got, batch) {
+	if got, err := DecodeBatch(join(batch.Encode())); err != nil || !reflect.DeepEqual(got, batch) {
 		t.Errorf("the batch is %+v, %v", got, err)
 	}
-	if got, err := DecodeAnswer(answer.Encode()); err != nil || !reflect.DeepEqual(got, answer) {
+	if got, err := DecodeAnswer(join(answer.Encode())); err != nil || !reflect.DeepEqual(got, answer) {
 		t.Errorf("the answer is %+v, %v", got, err)
 	}
 }
 
 func TestDecodersRefuseInvalidInput(t *testing.T) {
-	batches := [][]byte{append(batch.Encode(), 0), (&Batch{Order: Repeat + 1}).Encode(), (&Batch{Letters: make([]Letter, MaxLetters+1)}).Encode()}
-	for n := range batch.Encode() {
-		batches = append(batches, batch.Encode()[:n])
+	batches := [][]byte{append(join(batch.Encode()), 0), join((&Batch{Order: Repeat + 1}).Encode()), join((&Batch{Letters: make([]Letter, MaxLetters+1)}).Encode())}
+	for n := range join(batch.Encode()) {
+		batches = append(batches, join(batch.Encode())[:n])
 	}
 	for i, p := range batches {
 		if _, err := DecodeBatch(p); err == nil {
 			t.Errorf("batch %d is accepted", i)
 		}
 	}
-	answers := [][]byte{append(answer.Encode(), 0), (&Answer{Exit: Failure + 1}).Encode(), (&Answer{Notes: make([]Note, MaxLetters+1)}).Encode()}
-	for n := range answer.Encode() {
-		answers = append(answers, answer.Encode()[:n])
+	answers := [][]byte{append(join(answer.Encode()), 0), join((&Answer{Exit: Failure + 1}).Encode()), join((&Answer{Notes: make([]Note, MaxLetters+1)}).Encode())}
+	for n := range join(answer.Encode()) {
+		answers = append(answers, join(answer.Encode())[:n])
 	}
 	for i, p := range answers {
 		if _, err := DecodeAnswer(p); err == nil {
@@ -75,7 +75,7 @@ func TestBroadcastTravelsOnce(t *testing.T) {
 	for to := range 50 {
 		list = append(list, Letter{To: to, Call: "f", Encoded: [][]byte{make([]byte, size)}})
 	}
-	encoded := AppendLetters(nil, list)
+	encoded := join(encodeLetters(nil, list))
 	got := ReadLetters(wire.NewReader(encoded))
 	if SizeOf(list) > 2*size || len(encoded) > SizeOf(list) || &got[0].Encoded[0][0] != &got[49].Encoded[0][0] {
 		t.Errorf("the list counts %d bytes, and has %d", SizeOf(list), len(encoded))
@@ -84,7 +84,7 @@ func TestBroadcastTravelsOnce(t *testing.T) {
 
 func TestEmptyArgumentsHaveASize(t *testing.T) {
 	list := []Letter{{Encoded: make([][]byte, 1000)}}
-	if encoded := AppendLetters(nil, list); len(encoded) > SizeOf(list) {
+	if encoded := join(encodeLetters(nil, list)); len(encoded) > SizeOf(list) {
 		t.Errorf("the list counts %d bytes, and has %d", SizeOf(list), len(encoded))
 	}
 }
@@ -93,7 +93,7 @@ func TestPiecesFitTogether(t *testing.T) {
 	var j Joiner
 	for _, size := range []int{1, PieceBytes, PieceBytes + 1, 3 * PieceBytes, 2} {
 		whole := slices.Repeat([]byte("abcdefg"), size)[:size]
-		for piece, rest := range Pieces(whole) {
+		for piece, rest := range Pieces(Encoding{whole}) {
 			got, err := j.Add(piece, rest, uint64(size))
 			isRight := got == nil
 			if rest == 0 {
@@ -129,20 +129,47 @@ func TestJoinerRefusesWrongPieces(t *testing.T) {
 
 // FuzzDecode checks that no input causes a panic, and that an accepted one survives a further encoding.
 func FuzzDecode(f *testing.F) {
-	f.Add(batch.Encode())
-	f.Add(answer.Encode())
+	f.Add(join(batch.Encode()))
+	f.Add(join(answer.Encode()))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		if b, err := DecodeBatch(p); err == nil {
-			again, err := DecodeBatch(b.Encode())
-			if err != nil || !bytes.Equal(again.Encode(), b.Encode()) {
+			again, err := DecodeBatch(join(b.Encode()))
+			if err != nil || !bytes.Equal(join(again.Encode()), join(b.Encode())) {
 				t.Errorf("%+v becomes %+v, %v", b, again, err)
 			}
 		}
 		if a, err := DecodeAnswer(p); err == nil {
-			again, err := DecodeAnswer(a.Encode())
-			if err != nil || !bytes.Equal(again.Encode(), a.Encode()) {
+			again, err := DecodeAnswer(join(a.Encode()))
+			if err != nil || !bytes.Equal(join(again.Encode()), join(a.Encode())) {
 				t.Errorf("%+v becomes %+v, %v", a, again, err)
 			}
 		}
 	})
+}
+
+func join(e Encoding) []byte { return slices.Concat(e...) }
+
+func TestLargeArgumentsAreNotCopied(t *testing.T) {
+	argument := func(n int) []byte { return bytes.Repeat([]byte{byte(n), 1, 2}, n)[:n] }
+	large, small := argument(2*PieceBytes+1), argument(minSharedBytes-1)
+	want := &Batch{Letters: []Letter{
+		{To: 1, Call: "A", Encoded: [][]byte{large, small}},
+		{To: 2, Call: "A", Encoded: [][]byte{large, small}},
+		{To: 2, Call: "B", Inputs: [][]byte{argument(minSharedBytes)}, Encoded: [][]byte{argument(7), large}},
+	}}
+	e := want.Encode()
+	if len(e) != 7 || &e[1][0] != &large[0] {
+		t.Errorf("the encoding has %d slices, or a copy of the first argument", len(e))
+	}
+	var j Joiner
+	var joined []byte
+	for piece, rest := range Pieces(e) {
+		var err error
+		if joined, err = j.Add(piece, rest, MaxBytes); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := DecodeBatch(joined); err != nil || !reflect.DeepEqual(got.Letters, want.Letters) {
+		t.Errorf("other letters have arrived, or an error: %v", err)
+	}
 }

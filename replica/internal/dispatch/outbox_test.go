@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 		o.Push(&api.Instruction{Do: &api.Instruction_Assign{Assign: &api.Assign{Task: task}}})
 	}
 	pushBatch := func(sprint uint64, order wave.Order, pieces int) {
-		body := [][]byte{make([]byte, (pieces-1)*wave.PieceBytes)}
+		body := slices.Repeat([][]byte{make([]byte, wave.PieceBytes/8)}, 8*(pieces-1))
 		o.PushBatch(&wave.Batch{Place: wave.Place{Sprint: sprint}, Order: order, Letters: []wave.Letter{{Inputs: body}}})
 	}
 	var joiner wave.Joiner

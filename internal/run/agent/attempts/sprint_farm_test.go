@@ -55,8 +55,8 @@ func (o sprintOutbox) Report(c *api.Complete) {
 func (o sprintOutbox) ReportSoon(c *api.Complete)          { o.Report(c) }
 func (o sprintOutbox) Checkpoint(q *api.CheckpointRequest) { o.check(q.Task) }
 
-func (o sprintOutbox) Answer(encoded []byte) {
-	a, err := wave.DecodeAnswer(encoded)
+func (o sprintOutbox) Answer(encoded wave.Encoding) {
+	a, err := wave.DecodeAnswer(slices.Concat(encoded...))
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func pieceOf(data []byte, rest uint64) *api.Instruction {
 // tell sends a batch in two pieces.
 func (w *sprintWorker) tell(b *wave.Batch) {
 	w.t.Helper()
-	encoded := b.Encode()
+	encoded := slices.Concat(b.Encode()...)
 	w.handle(pieceOf(encoded[:3], uint64(len(encoded)-3)))
 	w.handle(pieceOf(encoded[3:], 0))
 }

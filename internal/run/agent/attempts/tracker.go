@@ -25,7 +25,7 @@ type Outbox interface {
 	Return(*api.AttemptRef)
 	Forgot(namespace string)
 	Checkpoint(*api.CheckpointRequest)
-	Answer(encoded []byte) // a wave.Answer
+	Answer(encoded wave.Encoding) // a wave.Answer
 }
 
 // Tracker records the attempts of a worker. Create it with New.
