@@ -297,11 +297,11 @@ type ChangeStep_Change int32
 
 const (
 	ChangeStep_UNSPECIFIED ChangeStep_Change = 0
-	ChangeStep_SEAL        ChangeStep_Change = 1  // the client submits no further cell
+	ChangeStep_SEAL        ChangeStep_Change = 1  // the client submits no further part
 	ChangeStep_STOP        ChangeStep_Change = 2  // the loop begins no further round
 	ChangeStep_UNDO        ChangeStep_Change = 3  // ends its tasks; the client then restores Step.changed
 	ChangeStep_REMOVE      ChangeStep_Change = 4  // forgets a loop
-	ChangeStep_INTERRUPT   ChangeStep_Change = 40 // the client cancels its cells, and the next OpenStep lets them run again. From feature level 10
+	ChangeStep_INTERRUPT   ChangeStep_Change = 40 // the client cancels its parts, and the next OpenStep lets them run again. From feature level 10
 	ChangeStep_SKIP        ChangeStep_Change = 41 // id names a failed message, without which its loop continues. From feature level 10
 	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and options, if the token owns it
 	ChangeStep_RECEIVE     ChangeStep_Change = 60 // the client has written files of a loop, which may then give way on full disks. From feature level 11
@@ -2898,7 +2898,7 @@ type Submit struct {
 	// ID of a task that must exist before the farm creates this one; otherwise the reply is the error NOT_FOUND. Unanswered
 	// calls can overtake each other, and this keeps their order. Nodes ignore this field below feature level 8.
 	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
-	// ID of the step whose cell the task is. Before its OpenStep, the reply is the error NOT_FOUND. From feature level 9.
+	// ID of the step whose part the task is. Before its OpenStep, the reply is the error NOT_FOUND. From feature level 9.
 	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7470,7 +7470,7 @@ type Task struct {
 	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
 	Source            string        `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                                                 // why the task exists, such as client, schedule, timer or reply
 	UnusedStart       int64         `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"`                   // the start time of a task that has ended without an attempt
-	SentUnordered     bool          `protobuf:"varint,2300,opt,name=sent_unordered,json=sentUnordered,proto3" json:"sent_unordered,omitempty"`            // it has sent a message that no recorded step keeps behind its cells
+	SentUnordered     bool          `protobuf:"varint,2300,opt,name=sent_unordered,json=sentUnordered,proto3" json:"sent_unordered,omitempty"`            // it has sent a message that no recorded step keeps behind its parts
 	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
 	RepliesTo         string        `protobuf:"bytes,141,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                          // for a reply: its request
 	Reply             string        `protobuf:"bytes,142,opt,name=reply,proto3" json:"reply,omitempty"`                                                   // for a request: its reply
@@ -11164,7 +11164,7 @@ type MessageList struct {
 	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
 	// no longer keeps the message, or if the token does not apply to it.
 	Failed        []*Task           `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
-	Cells         uint64            `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"`                                                                                                           // namespaces in which the cell of a plain step is unfinished
+	Cells         uint64            `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"`                                                                                                           // namespaces in which the part of a plain step is unfinished
 	Loops         []string          `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`                                                                                                            // loops in the middle of a round there
 	StoredRounds  map[string]uint64 `protobuf:"bytes,30,rep,name=stored_rounds,json=storedRounds,proto3" json:"stored_rounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // Step.done of the loops that have store_every
 	unknownFields protoimpl.UnknownFields
@@ -16733,7 +16733,7 @@ type Assign struct {
 	Receivers     []string   `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                      // for a cell: the structs whose deployed methods its namespace runs
 	MayRemove     bool       `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"`   // for methods: the farm has feature level 7, so every leader knows Complete.removes
 	OtherCode     string     `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`    // for a client's call without a deployment: a message with another program that waits in the namespace
-	Step          *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                                // for the cells and messages of a step that the farm has recorded
+	Step          *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                                // for the parts and messages of a step that the farm has recorded
 	KnowsSteps    bool       `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"` // the farm has feature level 9, so every node can load code that uses farm.Round
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -19569,15 +19569,15 @@ func (x *BackupData) GetData() []byte {
 	return nil
 }
 
-// OpenStep begins a step, or continues the one with its ID. The client of a plain step then submits the cells. From feature level 9.
+// OpenStep begins a step, or continues the one with its ID. The client of a plain step then submits the parts. From feature level 9.
 type OpenStep struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespaces []string               `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	Messages   bool                   `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"` // the client waits for the messages
-	Resume     bool                   `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`     // failed cells run again
+	Resume     bool                   `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`     // failed parts run again
 	Rounds     uint64                 `protobuf:"varint,5,opt,name=rounds,proto3" json:"rounds,omitempty"`     // 0: a plain step
-	// The cell of a loop, as for the first namespace. With resume, failed messages run again with its program and options.
+	// The part of a loop, as for the first namespace. With resume, failed messages run again with its program and options.
 	Task          *Submit `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`
 	Details       bool    `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`                          // as in GetStep
 	StoreEvery    int64   `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"` // a loop stores its variables only after this time; 0: after each task. From feature level 10
@@ -20109,7 +20109,7 @@ func (x *LoopEntry) GetText() []byte {
 	return nil
 }
 
-// LoopFiles has the files that a cell of a loop has created.
+// LoopFiles has the files that a part of a loop has created.
 type LoopFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Round         uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
@@ -20230,7 +20230,7 @@ type Step struct {
 	Undone   bool                   `protobuf:"varint,2,opt,name=undone,proto3" json:"undone,omitempty"`
 	Began    int64                  `protobuf:"varint,3,opt,name=began,proto3" json:"began,omitempty"`
 	Active   int64                  `protobuf:"varint,4,opt,name=active,proto3" json:"active,omitempty"` // time of its last event
-	Cells    uint64                 `protobuf:"varint,5,opt,name=cells,proto3" json:"cells,omitempty"`   // unfinished ones, like messages
+	Cells    uint64                 `protobuf:"varint,5,opt,name=cells,proto3" json:"cells,omitempty"`   // unfinished parts; messages counts the unfinished messages
 	Messages uint64                 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
 	// The waiting and failed messages that an undo has met, from feature level 10.
 	RemovedMessages uint64 `protobuf:"varint,14,opt,name=removed_messages,json=removedMessages,proto3" json:"removed_messages,omitempty"` // it restores their senders
@@ -20254,7 +20254,7 @@ type Step struct {
 	FailedRound   uint64 `protobuf:"varint,37,opt,name=failed_round,json=failedRound,proto3" json:"failed_round,omitempty"`      // a task has failed in this round, and the rounds after done were dropped; otherwise 0
 	StoresBecause string `protobuf:"bytes,38,opt,name=stores_because,json=storesBecause,proto3" json:"stores_because,omitempty"` // the reason why recent rounds were stored in spite of store_every, or empty
 	// What a loop keeps of its rounds, from feature level 10. Not in a LoopList.
-	Value             string       `protobuf:"bytes,50,opt,name=value,proto3" json:"value,omitempty"` // the newest value of the first namespace's cell: JSON, unless it is long or not finite
+	Value             string       `protobuf:"bytes,50,opt,name=value,proto3" json:"value,omitempty"` // the newest value of the first namespace's part: JSON, unless it is long or not finite
 	ValueRound        uint64       `protobuf:"varint,51,opt,name=value_round,json=valueRound,proto3" json:"value_round,omitempty"`
 	Warnings          []*LoopEntry `protobuf:"bytes,52,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // the first occurrence of each
 	KeepsFiles        bool         `protobuf:"varint,53,opt,name=keeps_files,json=keepsFiles,proto3" json:"keeps_files,omitempty"` // as in Work
@@ -20265,13 +20265,13 @@ type Step struct {
 	FilesGaveWayRound uint64       `protobuf:"varint,58,opt,name=files_gave_way_round,json=filesGaveWayRound,proto3" json:"files_gave_way_round,omitempty"` // received files of the rounds up to this one were removed, because disks were low
 	// Details. The numbers are positions in namespaces.
 	Namespaces []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
-	Tasks      []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
-	Succeeded  []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the cell of a plain step has succeeded
-	Overtaken  []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the cell
+	Tasks      []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the parts; in a loop, those of the newest round
+	Succeeded  []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the part of a plain step has succeeded
+	Overtaken  []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the part
 	Changed    []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
 	Replaced   []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
 	Obstacles  map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
-	Failed     []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages, as in MessageList; at most one of a plain step
+	Failed     []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // parts and messages, as in MessageList; at most one of a plain step
 	Overwrites string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
 	Repaired   bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
 	// Nodes of release 0.10 and earlier lack the next four fields of a loop.

@@ -43,7 +43,7 @@ func BenchmarkSharing(b *testing.B) {
 	}
 }
 
-// beginSleepingLoop returns the ID of a new loop whose cells take a tenth of a second.
+// beginSleepingLoop returns the ID of a new loop whose parts take a tenth of a second.
 func beginSleepingLoop(b *testing.B, client *tasks.Client, members int, every time.Duration) string {
 	id := "loop" + tasks.NewID()
 	var names []string

@@ -16,8 +16,8 @@ import (
 // and run no further round.
 
 const (
-	// loopCells is the approximate number of cells in one loop. It keeps the loop running until the kills.
-	loopCells = 200
+	// loopParts is the approximate number of parts in one loop. It keeps the loop running until the kills.
+	loopParts = 200
 	// minLoopIterations times gradientPhases is the least number of rounds of a loop.
 	minLoopIterations = 2
 	// endlessRounds is the limit of a loop that ends by a vote.
@@ -59,7 +59,7 @@ func beginProgram(ctx context.Context, x *run, p loopProgram) (l *loopRun, err e
 	contexts := x.scenario.contexts
 	l = &loopRun{clientJob: clientJob{x: x, name: fmt.Sprint(p.name, x.lastNumber.Add(1))}}
 	l.selection = fmt.Sprintf("%s-{0..%d}", l.name, contexts-1)
-	l.rounds = gradientPhases * max(loopCells/contexts/gradientPhases, minLoopIterations)
+	l.rounds = gradientPhases * max(loopParts/contexts/gradientPhases, minLoopIterations)
 	if l.group, err = l.farm().Select(ctx, l.selection); err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func TestOpenWorkOfLevel9AcrossAnUpgrade(t *testing.T) {
 	m.replay()
 }
 
-// beginQuotes lets a seller send two prices. The step withholds the first one, because the cell of
+// beginQuotes lets a seller send two prices. The step withholds the first one, because the part of
 // the buyer is a transaction that has no place in its line yet.
 func beginQuotes(m *mixed, name string) {
 	const source = `import "farm"; var prices []int; func Quote(n int) { prices = append(prices, n) }`
@@ -180,7 +180,7 @@ func (m *mixed) beginStandingLoop() {
 	}
 	m.until("the request did not expire", func() bool { return has(tasks.Filter{Source: "request", State: tasks.Failed}) })
 	m.must(m.ResumeQueue(m.ctx, "trader1"))
-	m.valueOf("trader1", "0") // it runs behind the last cell of the round
+	m.valueOf("trader1", "0") // it runs behind the last part of the round
 	m.valueOf("trader0", "0") // it would run behind the reply
 	if !has(tasks.Filter{Source: "reply", State: tasks.Queued}) {
 		m.t.Error("the reply does not wait, so the loop has passed its empty wave at level 9")

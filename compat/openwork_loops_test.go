@@ -65,9 +65,9 @@ func finishFilm(m *mixed, name string) string {
 	files, err := os.ReadDir(filepath.Join(m.dir, name+"-second"))
 	m.must(err)
 	m.mustRun("task", "remove", "--force", name+"-film")
-	cells, err := m.List(m.ctx, tasks.Filter{Namespace: name + "-reel"})
+	parts, err := m.List(m.ctx, tasks.Filter{Namespace: name + "-reel"})
 	m.must(err)
-	return fmt.Sprintf("%d files, %d cells", len(files), len(cells))
+	return fmt.Sprintf("%d files, %d cells", len(files), len(parts))
 }
 
 // countDroppedTasks reports whether the status counts a cancellation when a message fails in a stretch,

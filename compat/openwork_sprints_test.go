@@ -6,7 +6,7 @@ import (
 )
 
 // ring is the code of two namespaces that send each other the number of the round. Their hashes depend on
-// the order of these messages. The ID of a message shows whether it was a task, which descends from a cell.
+// the order of these messages. The ID of a message shows whether it was a task, which descends from a part.
 const ring = `import ("farm"; "fmt"; "strings")
 var n, hash int
 var inMemory bool

@@ -13,7 +13,7 @@ import (
 )
 
 // The data folder and the backup of release 0.9 contain the same farm. Its queues "later", "never"
-// and "slow" are paused, and its node was killed while a cell of a loop ran. Its deployment has
+// and "slow" are paused, and its node was killed while a part of a loop ran. Its deployment has
 // one executable, whose source is in the folder club of the archive.
 const (
 	storedLoopsFolder = "testdata/stored/0.9-wal.tar.gz"

@@ -113,7 +113,7 @@ func hasValues(what, want, group, variable string) step {
 	return prints(what, strings.ReplaceAll(want, " ", "\n"), "get", "-o", "{{.value}}", group, variable)
 }
 
-// eachRound formats the number of each round of a stored loop with the value of its first cell.
+// eachRound formats the number of each round of a stored loop with the value of its first part.
 func eachRound(format string, rounds int) (text string) {
 	for round := 1; round <= rounds; round++ {
 		text += fmt.Sprintf(format, round, valuesAfter(round - 1)[0]+round)

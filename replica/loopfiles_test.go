@@ -42,8 +42,8 @@ func shootFilm(t *testing.T, n *Node, rounds uint64) {
 		c := &scheduler.Complete{Worker: "camera", Incarnation: 1, Status: scheduler.Success}
 		c.Files = upload(strings.Repeat(fmt.Sprint(round), 512<<10))
 		n.store.FSM.View(func(s *scheduler.State) {
-			cell := s.Head("reel")
-			c.Task, c.Attempt, c.Epoch = cell.ID, cell.Attempt, cell.Epoch
+			part := s.Head("reel")
+			c.Task, c.Attempt, c.Epoch = part.ID, part.Attempt, part.Epoch
 		})
 		commit(c)
 	}

@@ -20,7 +20,7 @@ func (x teller) wantNotice(v *tasks.View, t tasks.Task, o tasks.StepOptions, wan
 	}
 }
 
-func testLateCell(x teller) {
+func testLatePart(x teller) {
 	v := x.group("late0", "late1")
 	task := tasks.Task{ID: "late", Source: `n *= 10; farm.Send("late1", "Add")`}
 	_, err := v.Step(x.ctx, task, tasks.StepOptions{Prepare: func(t *tasks.Task) error {
@@ -42,7 +42,7 @@ func testLateCell(x teller) {
 	x.wantNotice(v, task, tasks.StepOptions{}, "has changed late1 since")
 }
 
-func testOvertakenCell(x teller) {
+func testOvertakenPart(x teller) {
 	v := x.group("over0", "over1")
 	x.exec("over0", "d = 1", "")
 	if x.step(v, "over", `Divide(); farm.Send("over1", "Add")`) == nil {
@@ -142,7 +142,7 @@ func testEmptyUndo(x teller) {
 	_, err := v.Step(x.ctx, tasks.Task{ID: "broken", Source: "n++"}, tasks.StepOptions{Resume: v})
 	x.must(err)
 	x.expect("n", []int{1, 1}, "empty0", "empty1")
-	x.fails(x.step(v, "sent", "n"), tasks.ErrConflict, "was undone") // its cells would not send again
+	x.fails(x.step(v, "sent", "n"), tasks.ErrConflict, "was undone") // its parts would not send again
 }
 
 func testGroupGrownAtTheFront(x teller) {

@@ -18,10 +18,10 @@ func TestSteps(t *testing.T) {
 	for name, test := range map[string]func(teller){
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
-		"grown": testStepInGrownGroup, "late": testLateCell, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
+		"grown": testStepInGrownGroup, "late": testLatePart, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
-		"overtaken": testOvertakenCell, "unordered": testUnorderedStep, "earlier": testUndoOfEarlierClient,
-		"kept": testUndoKeepsMessages, "cancelled": testStepWithEndedContext, "running": testUndoOfRunningCell,
+		"overtaken": testOvertakenPart, "unordered": testUnorderedStep, "earlier": testUndoOfEarlierClient,
+		"kept": testUndoKeepsMessages, "cancelled": testStepWithEndedContext, "running": testUndoOfRunningPart,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}
@@ -251,7 +251,7 @@ func testStepWithEndedContext(x teller) {
 	x.expect("n", []int{2, 2}, "ended0", "ended1")
 }
 
-func testUndoOfRunningCell(x teller) {
+func testUndoOfRunningPart(x teller) {
 	x.group("running")
 	v := x.View("running")
 	_, err := v.Step(x.ctx, tasks.Task{ID: "running", Source: "time.Sleep(time.Hour)"}, tasks.StepOptions{Detach: true})

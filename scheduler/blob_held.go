@@ -4,7 +4,8 @@ package scheduler
 // checks its values together with the rest of its command. But it may check another copy than the
 // one that it stores. For example, a schedule brings a program for amd64 and arm64 to a namespace
 // that is deployed for amd64. Its tasks will run the deployed code, so they pass without a program,
-// yet the schedule holds its own. The cell holds of a row names such values, and Step checks them here.
+// yet the schedule holds its own. The column "holds" of a command's row (rules.go) names such values,
+// and Step checks them here.
 
 // canHold checks the programs and files that a command will hold. o can be nil.
 func (b *blobStore) canHold(o *TaskOptions, level uint64) Result {

@@ -137,12 +137,12 @@ type Submit struct {
 	Awaited bool
 	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs feature level 9.
 	Unreported bool
-	// Step is the ID of the plain step whose cell the task is. It needs feature level 9, unless it is empty.
+	// Step is the ID of the plain step whose part the task is. It needs feature level 9, unless it is empty.
 	Step string
 
 	tie       *tie   // not encoded, see tiedSubmits
 	scheduled bool   // not encoded: a schedule submits the task
-	attempts  uint32 // not encoded: attempts of the failed cell that the task replaces
+	attempts  uint32 // not encoded: attempts of the failed part that the task replaces
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has

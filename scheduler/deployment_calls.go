@@ -218,7 +218,7 @@ type neededMethod struct {
 }
 
 // findCaller names a loop, one of the calls, or a schedule in the namespaces of the pattern, whose
-// method is wanted. A loop comes before its cells, because cancelling those would make it fail.
+// method is wanted. A loop comes before its parts, because cancelling those would make it fail.
 func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (found neededMethod) {
 	for w := range s.lasting(forCallers) {
 		method := kinds.CallIn(w.next.Body)
@@ -242,7 +242,7 @@ func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(meth
 // callsIn reports whether some work will call a method in a namespace of a pattern. A failed or
 // stopped loop does not count: its user may deploy a repair, and then resumes it with any method.
 func (w *lastingWork) callsIn(pattern string) bool {
-	if w.step != nil && !w.step.createsCells() {
+	if w.step != nil && !w.step.createsParts() {
 		return false
 	}
 	return slices.ContainsFunc(w.namespaces, func(name string) bool {

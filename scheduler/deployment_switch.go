@@ -163,7 +163,7 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 	return texts
 }
 
-// objectionOfOwnCode names a running loop whose next cell a version would refuse because of its
+// objectionOfOwnCode names a running loop whose next part a version would refuse because of its
 // program, files or grants, or returns "". The tasks of a schedule drop these instead.
 func (s *State) objectionOfOwnCode(next *Deployment) string {
 	for w := range s.lasting(forCallers) {

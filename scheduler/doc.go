@@ -78,7 +78,7 @@
 //
 //	func (l *stepStore) loseStretch(x *stepRecord, cause string, now int64)
 //
-// State has the rules that join several parts, the cells of rows, and the released queries.
+// State has the rules that join several parts, the functions in the columns of rows, and the released queries.
 // TestStateGainsNoMethods fails if their number rises.
 //
 // # Files
@@ -103,7 +103,7 @@
 //
 // # Tables
 //
-// Two tables replace lists that an author could forget, and a test fails for an empty cell in either:
+// Two tables replace lists that an author could forget, and a test fails for an empty column in either:
 //
 //   - Each command has a row with its right, its need of space, the files that it will hold and its
 //     audit event. rules.go has the columns, and the files SUBJECT_rules.go have the rows.
@@ -151,7 +151,7 @@
 //	advanceLoop    begins a round when all tasks of the round before have succeeded
 //	beginStretch   opens a stretch, if the loop has an interval and an ordinary round has succeeded
 //	layOut         gives the members their holders, on the slots that the loop keeps (steps_foothold.go)
-//	createCells    creates the parts, which are assigned like other tasks
+//	createParts    creates the parts, which are assigned like other tasks
 //	placeOnDraft   keeps a member with a draft on its holder, even if that drains (steps_stretch_end.go)
 //	DraftOf        gives the leader the stretch and the member's count of tasks, for the assignment
 //	judgeReport    checks the report of the worker

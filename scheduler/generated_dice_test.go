@@ -50,15 +50,15 @@ func stableID(id string) string {
 		return strings.Replace(stableID(loop+"/r"+rest), "/r", "/o", 1)
 	}
 	loop, rest, _ := strings.Cut(id, "/r")
-	cell, message, _ := strings.Cut(rest, "/")
-	serial := strings.LastIndex(cell, "-")
+	part, message, _ := strings.Cut(rest, "/")
+	serial := strings.LastIndex(part, "-")
 	if serial < 0 && message != "" {
 		return loop + "/r/" + message
 	}
 	if serial < 0 {
 		return id
 	}
-	return strings.TrimSuffix(loop+"/r"+cell[:serial]+"/"+message, "/")
+	return strings.TrimSuffix(loop+"/r"+part[:serial]+"/"+message, "/")
 }
 
 // using calls a function with other dice.

@@ -13,7 +13,7 @@ func TestGeneratedHistoriesFindKnownFaults(t *testing.T) {
 		cause   string // the same history keeps the promise without this feature or action
 	}{
 		{"a sender's next message overtakes a withheld one", &stepSubject, overtakenBySender, "step"},
-		{"the driver's next cell overtakes messages", &stepSubject, overtakenByClient, "waiting driver"},
+		{"the driver's next part overtakes messages", &stepSubject, overtakenByClient, "waiting driver"},
 		{"an undo deletes the message of a sender outside its group", &stepSubject, lostMessage, "undo a step"},
 		{"a resumption replaces the resources of a message", &loopSubject, overbooked, "resumption"},
 		{"yielded inputs outrank other users", &turnSubject, missedTurn, "yield"},

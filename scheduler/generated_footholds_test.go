@@ -115,7 +115,7 @@ func (u *seatWatch) follow(h *history, e *event) {
 func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	keeps := len(SeatsOf(h.s, x.ID)) > 0
 	isOwn := func(t *TaskRecord) bool { return StepOf(t) == x.ID }
-	hasNoTask := x.Cells+x.Messages == 0 // the next portion of its cells is due
+	hasNoTask := x.Cells+x.Messages == 0 // the next portion of its parts is due
 	switch now := h.s.Clock; {
 	case keeps && (x.State != Running || IsQueuePaused(h.s, x.Task)):
 		h.fail(idleKeeper, "loop %s is %s, or its queue is paused", x.ID, x.State)

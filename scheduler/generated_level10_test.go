@@ -57,10 +57,10 @@ var level10 = levelPair{
 		needs:       "loop, objects, early deployment, call, request, request in a loop, scarce workers",
 		expect:      expectTurnsByLentNeeds,
 	}, {
-		reason:      "a resumption gives corrected code to a cell that has a checkpoint",
-		ordinaryUse: "TestCorrectedCodeReplacesACellWithACheckpoint",
+		reason:      "a resumption gives corrected code to a part that has a checkpoint",
+		ordinaryUse: "TestCorrectedCodeReplacesAPartWithACheckpoint",
 		needs:       "loop, objects, checkpoint, failure, resumption, second method, continued loop",
-		expect:      expectCorrectedCells,
+		expect:      expectCorrectedParts,
 	}, {
 		reason:      "a message without retries has those of its loop, with their backoff",
 		ordinaryUse: "TestLoopLendsNoRetriesThatItLacks",
@@ -273,7 +273,7 @@ func expectOwnResources(e *evidence, want view) {
 	}
 }
 
-func expectCorrectedCells(e *evidence, want view) {
+func expectCorrectedParts(e *evidence, want view) {
 	c, opens := e.accepted().(*OpenStep)
 	if !opens || !c.Resume || c.Rounds == 0 {
 		return
@@ -360,9 +360,9 @@ func (e *evidence) loopsThatCall(pattern string) (tasks []*Submit) {
 	isMissing := func(id string) bool { return e.s.Task(id) == nil }
 	for _, x := range e.s.Loops(nil) {
 		hasFurtherRound := x.Failures == 0 && !x.Stopping && x.Done+1 < x.Rounds
-		createsCells := hasFurtherRound || slices.ContainsFunc(e.s.StepDetails(x.ID, nil).CellIDs, isMissing)
+		createsParts := hasFurtherRound || slices.ContainsFunc(e.s.StepDetails(x.ID, nil).CellIDs, isMissing)
 		isInPattern := slices.ContainsFunc(x.Group, func(name string) bool { return matchesAny([]string{pattern}, name) })
-		if x.State == Running && createsCells && isInPattern && x.Task.Options.Work != "" {
+		if x.State == Running && createsParts && isInPattern && x.Task.Options.Work != "" {
 			tasks = append(tasks, x.Task)
 		}
 	}

@@ -38,13 +38,13 @@ var level11 = levelPair{
 		needs:       "loop, objects, message, request, request in a loop, message with options, retries, loop with retries, failure, scarce workers",
 		expect:      expectSingleAnswer,
 	}, {
-		reason:      "an interrupted step keeps a cancelled cell that may have begun, and must not run twice",
-		ordinaryUse: "TestInterruptedStepRunsItsCancelledCellsAgain",
+		reason:      "an interrupted step keeps a cancelled part that may have begun, and must not run twice",
+		ordinaryUse: "TestInterruptedStepRunsItsCancelledPartsAgain",
 		needs:       "step, interrupted step, repetition after Ctrl-C, part that runs once, scarce workers",
-		expect:      expectUnrepeatedCells,
+		expect:      expectUnrepeatedParts,
 	}, {
-		reason:      "the removal of a loop includes its last cells with files",
-		ordinaryUse: "TestRemovalOfALoopLeavesItsCellsWithoutFiles",
+		reason:      "the removal of a loop includes its last parts with files",
+		ordinaryUse: "TestRemovalOfALoopLeavesItsPartsWithoutFiles",
 		needs:       "loop, objects, files of a round, remove a loop, removal of last files",
 		expect:      expectRemovedFiles,
 	}, {
@@ -145,14 +145,14 @@ func expectSingleAnswer(e *evidence, want view) {
 	e.wantAll(want, e.replayedOnce(func(c Command) { c.(*Complete).Status = Permanent }))
 }
 
-func expectUnrepeatedCells(e *evidence, want view) {
+func expectUnrepeatedParts(e *evidence, want view) {
 	c, opens := e.accepted().(*OpenStep)
 	if !opens {
 		return
 	}
 	for _, t := range e.removed() {
-		isCancelledCell := t.step == c.ID && t.Parent == "" && t.State == Cancelled
-		if isCancelledCell && t.Attempt > 0 && t.Options.FailAfterLosses == 1 {
+		isCancelledPart := t.step == c.ID && t.Parent == "" && t.State == Cancelled
+		if isCancelledPart && t.Attempt > 0 && t.Options.FailAfterLosses == 1 {
 			e.wantUnchanged(want, t.TaskRecord)
 		}
 	}
@@ -160,7 +160,7 @@ func expectUnrepeatedCells(e *evidence, want view) {
 
 func expectRemovedFiles(e *evidence, want view) {
 	if c, changes := e.accepted().(*ChangeStep); changes && c.Change == RemoveStep {
-		for _, t := range e.cellsWithFiles(c.ID) {
+		for _, t := range e.partsWithFiles(c.ID) {
 			want[factOf(taskState, t)] = ""
 		}
 	}

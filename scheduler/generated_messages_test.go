@@ -21,14 +21,14 @@ const sentMark = "v/sent"
 // mail follows each message from its sending to its success.
 type mail struct {
 	open  []*message            // in the order of sending
-	cells map[string]string     // the step of each cell that a client has submitted
+	parts map[string]string     // the step of each part that a client has submitted
 	ahead map[string][]*message // the messages that must run before a client's task
 }
 
 type message struct {
 	id, from, to string
-	origin       string // the client's task or the loop's cell that has caused it
-	step         string // the plain step whose cell has sent it, or empty
+	origin       string // the client's task or the loop's part that has caused it
+	step         string // the plain step whose part has sent it, or empty
 	mark         string // see sentMark; empty once somebody has given the message up
 
 	inOrder   bool   // it is live, and nothing of its own lets it leave its place
@@ -37,7 +37,7 @@ type message struct {
 	undo      string // the step whose undo has yet to restore the sender, or empty
 }
 
-func newMail() *mail { return &mail{cells: map[string]string{}, ahead: map[string][]*message{}} }
+func newMail() *mail { return &mail{parts: map[string]string{}, ahead: map[string][]*message{}} }
 
 func (m *mail) follow(h *history, e *event) {
 	if e.result.Code == OK {
@@ -54,9 +54,9 @@ func (m *mail) follow(h *history, e *event) {
 func (m *mail) followCommand(h *history, e *event) {
 	switch c := e.command.(type) {
 	case *Submit:
-		m.cells[c.ID], m.ahead[c.ID] = c.Step, m.ofEndedSteps(h, c.Namespace)
-		isForCell := func(k *message) bool { return k.to == c.Namespace && m.cells[k.origin] == c.Step }
-		if i := slices.IndexFunc(m.open, isForCell); c.Step != "" && i >= 0 { // the cell takes the place of that message
+		m.parts[c.ID], m.ahead[c.ID] = c.Step, m.ofEndedSteps(h, c.Namespace)
+		isForPart := func(k *message) bool { return k.to == c.Namespace && m.parts[k.origin] == c.Step }
+		if i := slices.IndexFunc(m.open, isForPart); c.Step != "" && i >= 0 { // the part takes the place of that message
 			isLater := func(k *message) bool { return slices.Contains(m.open[i:], k) }
 			m.ahead[c.ID] = slices.DeleteFunc(m.ahead[c.ID], isLater)
 		}
@@ -142,7 +142,7 @@ func (m *mail) add(t *TaskRecord, asked *Submit, sender *TaskRecord, report *Com
 	k := &message{id: t.ID, from: sender.Namespace, to: t.Namespace, origin: t.Origin()}
 	k.inOrder = asked.Delay == 0 && asked.Options.At == 0 && asked.Options.Sharing == nil
 	if sender.Parent == "" {
-		k.step = m.cells[sender.ID]
+		k.step = m.parts[sender.ID]
 	}
 	for _, it := range report.Delta.Put {
 		if strings.HasPrefix(it.Key, sentMark) {
@@ -156,7 +156,7 @@ func (m *mail) find(id string) int {
 	return slices.IndexFunc(m.open, func(k *message) bool { return k.id == id })
 }
 
-// ofEndedSteps returns the messages to a namespace from the cells of steps that have ended.
+// ofEndedSteps returns the messages to a namespace from the parts of steps that have ended.
 func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
 	if len(m.unknownOfLoops(h, namespace)) > 0 {
 		return nil

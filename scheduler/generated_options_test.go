@@ -34,7 +34,7 @@ var taskOptions = []option{
 	{"trace", 8, func(h *history, c *Submit) { h.s.SetTrace(c, "00-trace") }},
 }
 
-// timeOptions do not suit the cells of a loop.
+// timeOptions do not suit the parts of a loop.
 var timeOptions = []option{
 	{"delay", 6, func(h *history, c *Submit) { c.Delay = h.duration("delay") }},
 	{"start time", 10, func(h *history, c *Submit) { c.Options.At = h.date("start") }},

@@ -14,7 +14,7 @@ import (
 )
 
 // This file has the leader and the workers of sprints. The calls of most loops do nothing there, and their
-// reporting cells do whatever a cell can. But the model loop has a program: each member hashes all its calls in
+// reporting parts do whatever a part can. But the model loop has a program: each member hashes all its calls in
 // their order, and the hash decides its messages. So a message that is lost, doubled or early gives a hash that
 // the loop without --store-every never has.
 
@@ -31,11 +31,11 @@ const (
 
 var modelGroup = []string{"z0", "z1", "z2"}
 
-// modelCall is a cell or a message of the model loop.
+// modelCall is a part or a message of the model loop.
 type modelCall struct {
 	from, to int
 	wave     uint64
-	input    uint64 // the round of a cell
+	input    uint64 // the round of a part
 }
 
 // run returns the hash of the receiver after the call, and the messages that it sends.
@@ -49,11 +49,11 @@ func (c modelCall) run(hash uint64) (uint64, []modelCall) {
 	return uint64(d), sent
 }
 
-func cellsOfModel(round uint64) (cells []modelCall) {
+func partsOfModel(round uint64) (parts []modelCall) {
 	for position := range modelGroup {
-		cells = append(cells, modelCall{to: position, input: round})
+		parts = append(parts, modelCall{to: position, input: round})
 	}
-	return cells
+	return parts
 }
 
 // runModelWave makes the calls of a wave, and returns the next wave. It tells each new hash.
@@ -78,7 +78,7 @@ func runModel() (afterRound [][]uint64, states []map[uint64]bool) {
 	}
 	for round := range uint64(maxModelRounds + 1) {
 		afterRound = append(afterRound, slices.Clone(hashes))
-		for calls := cellsOfModel(round + 1); len(calls) > 0; {
+		for calls := partsOfModel(round + 1); len(calls) > 0; {
 			calls = runModelWave(calls, hashes, func(position int) { states[position][hashes[position]] = true })
 		}
 	}
@@ -91,7 +91,7 @@ type modelLoop struct {
 	drafts   map[modelDraft]uint64 // hashes
 	opened   [3]modelDraft         // by position: the draft after the newest task that has opened a sprint
 
-	undelivered int // messages that reporting cells have submitted
+	undelivered int // messages that reporting parts have submitted
 }
 
 // modelDraft names the draft of a member after some tasks.
@@ -228,7 +228,7 @@ func (h *history) leadSprint(v SprintInfo) {
 		p := h.runWave(v)
 		c.Round = p.round
 		if p.wave == 0 {
-			c.Notes = append(c.Notes, SprintNote{Round: p.round, IsCell: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
+			c.Notes = append(c.Notes, SprintNote{Round: p.round, IsPart: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
 		}
 		isLastRound := v.EndsWithRound || p.round >= v.Last || h.now >= v.Until
 		endsEarly := h.plan.has("early end of a sprint") && h.nth(i).roll("ends early", 12) == 0
@@ -255,7 +255,7 @@ func (h *history) runWave(v SprintInfo) *sprinter {
 	}
 	p.wave++
 	if len(p.calls) == 0 {
-		p.round, p.wave, p.calls = p.round+1, 0, cellsOfModel(p.round+1)
+		p.round, p.wave, p.calls = p.round+1, 0, partsOfModel(p.round+1)
 	}
 	if v.Loop != modelID {
 		p.calls = nil
@@ -284,14 +284,14 @@ func TestGeneratedSprints(t *testing.T) {
 	}
 }
 
-// expectOpeningTasks expects other IDs for the cells with which a round of a stretch begins. From then on the
+// expectOpeningTasks expects other IDs for the parts with which a round of a stretch begins. From then on the
 // levels have different tasks, so TestGeneratedSprints compares the variables.
 func expectOpeningTasks(e *evidence, want view) {
 	renamed := map[string]string{}
 	for _, t := range e.live() {
 		id := stableID(t.ID)
-		isNewCell := t.Parent == "" && e.previous[fact{taskState, id}] == ""
-		if d := e.s.DraftOf(t); isNewCell && d.Stretch != 0 && !d.Stores {
+		isNewPart := t.Parent == "" && e.previous[fact{taskState, id}] == ""
+		if d := e.s.DraftOf(t); isNewPart && d.Stretch != 0 && !d.Stores {
 			renamed[id] = strings.Replace(id, "/r", "/o", 1)
 		}
 	}

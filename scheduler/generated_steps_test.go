@@ -87,7 +87,7 @@ func (h *history) runStep() bool {
 		if i > 0 && h.happens("killed client", 4) {
 			return true
 		}
-		h.using(h.nth(i), func() { h.submitCell(c, name) })
+		h.using(h.nth(i), func() { h.submitPart(c, name) })
 		if i < len(c.Group)-1 && h.happens("slow client", 2) {
 			h.using(h.nth(i), func() { h.reportAll() })
 		}
@@ -108,7 +108,7 @@ func (h *history) runStep() bool {
 	return true
 }
 
-func (h *history) submitCell(step *OpenStep, namespace string) {
+func (h *history) submitPart(step *OpenStep, namespace string) {
 	x := h.s.StepDetails(step.ID, nil)
 	if x == nil {
 		return
@@ -132,17 +132,17 @@ func (h *history) submitCell(step *OpenStep, namespace string) {
 	h.request(c)
 }
 
-// driveOn waits for the cells of a step, and submits the next cell at once.
+// driveOn waits for the parts of a step, and submits the next part at once.
 func (h *history) driveOn(id string) {
 	x := h.s.StepDetails(id, nil)
 	if x == nil {
 		return
 	}
-	for _, cellID := range x.CellIDs {
-		if t := h.s.Task(cellID); t != nil && !t.State.Final() && !h.canReport(t) {
+	for _, partID := range x.CellIDs {
+		if t := h.s.Task(partID); t != nil && !t.State.Final() && !h.canReport(t) {
 			h.reportAll()
 		}
-		if t := h.s.Task(cellID); t != nil && h.canReport(t) {
+		if t := h.s.Task(partID); t != nil && h.canReport(t) {
 			h.report(t)
 		}
 	}
@@ -206,9 +206,9 @@ func (h *history) skipMessage() bool {
 
 func (h *history) removeLoop() bool {
 	id := h.loopID()
-	for _, cell := range h.cellsWithFiles(id) {
-		// The comparison of levels could not tell this cell from that of an earlier loop with the ID.
-		isNamesake := func(t *TaskRecord) bool { return t.ID != cell.ID && stableID(t.ID) == stableID(cell.ID) }
+	for _, part := range h.partsWithFiles(id) {
+		// The comparison of levels could not tell this part from that of an earlier loop with the ID.
+		isNamesake := func(t *TaskRecord) bool { return t.ID != part.ID && stableID(t.ID) == stableID(part.ID) }
 		if slices.ContainsFunc(h.finished(), isNamesake) || !h.uses("removal of last files", 1) {
 			return false
 		}
@@ -216,11 +216,11 @@ func (h *history) removeLoop() bool {
 	return h.request(&ChangeStep{ID: id, Change: RemoveStep})
 }
 
-// cellsWithFiles returns the succeeded cells of a loop that hold files.
-func (h *history) cellsWithFiles(loop string) []*TaskRecord {
+// partsWithFiles returns the succeeded parts of a loop that hold files.
+func (h *history) partsWithFiles(loop string) []*TaskRecord {
 	return slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool {
-		isCell := strings.HasPrefix(t.ID, loop+"/r") && t.Parent == ""
-		return !isCell || t.State != Succeeded || t.OutputFiles() == nil
+		isPart := strings.HasPrefix(t.ID, loop+"/r") && t.Parent == ""
+		return !isPart || t.State != Succeeded || t.OutputFiles() == nil
 	})
 }
 

@@ -4,7 +4,7 @@ import "strings"
 
 // A subtask gets its ID from its parent, so those of the job "sim" have IDs such as sim.1/0, and the
 // removal of the job takes them along. But a user can also give the ID sim.1 to a loop, to a task,
-// or to the cell of a step. Their cells, messages and subtasks are namesakes: they have IDs of the
+// or to the part of a step. Their parts, messages and subtasks are namesakes: they have IDs of the
 // same form, and nothing to do with the job.
 //
 // The parent may have expired before the removal, so a namesake gets a mark when it is created. The

@@ -41,7 +41,7 @@ func TestRemovalOfAJobSparesALoop(t *testing.T) {
 			t.Fatalf("%+v: the answer is %v", c, code)
 		}
 		if stays := s.state.Task(failed) != nil; stays != (c.removed == now) {
-			t.Errorf("%+v: the failed cell stays: %t", c, stays)
+			t.Errorf("%+v: the failed part stays: %t", c, stays)
 		}
 	}
 }

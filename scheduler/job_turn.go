@@ -17,7 +17,7 @@ import (
 //	of a loop that has begun        the loop         OfLoop
 //	all others, and deployed calls  its own token    Single
 //
-// The cells of a loop's first round are single tasks, so a new loop waits for the earlier work of
+// The parts of a loop's first round are single tasks, so a new loop waits for the earlier work of
 // its token. In a farm without tokens, jobs and single tasks have one owner and one order.
 // Below the level commonTurns, only the jobs of tokens have an owner.
 //
@@ -63,11 +63,11 @@ func (t *TaskRecord) turnsIn(side placement.Side, j *Job, x *stepRecord, level u
 	return placement.Turns{OfOwner: t.shareOf(cmp.Or(t.By, noToken)), Role: placement.Single, OfSide: t.shareIn(side)}
 }
 
-// hasBegunWith reports whether a live task of the step follows the first cells of a loop. The answer
-// never changes, because the first round ends after its cells. x can be nil.
+// hasBegunWith reports whether a live task of the step follows the first parts of a loop. The answer
+// never changes, because the first round ends after its parts. x can be nil.
 func (x *stepRecord) hasBegunWith(t *TaskRecord) bool {
 	isLoop := x != nil && x.isLoop()
-	return isLoop && (x.done > 0 || !t.isCell())
+	return isLoop && (x.done > 0 || !t.isPart())
 }
 
 // shareOf returns the share of a single task or a loop's task among the tasks of its owner.

@@ -260,10 +260,10 @@ func TestCallBehindItsJobHoldsUpNoCaller(t *testing.T) {
 func TestMessageOfAnUndoneLoopBecomesASingleTask(t *testing.T) {
 	s := newSceneOfLevel(t, commonTurns)
 	s.do(&OpenStep{ID: "a", Group: trio[:1], Rounds: 2, Task: &Submit{Kind: Run, Body: []byte("a")}})
-	cell := s.state.Head("c0").ID
-	s.payThroughBank(cell)
-	s.do(&Cancel{ID: cell + "/0/0"})
-	kept := s.state.Task(cell + "/0/1")
+	part := s.state.Head("c0").ID
+	s.payThroughBank(part)
+	s.do(&Cancel{ID: part + "/0/0"})
+	kept := s.state.Task(part + "/0/1")
 	before := kept.placing.Turns().Role
 	s.do(&ChangeStep{ID: "a", Change: UndoStep})
 	if after := kept.placing.Turns().Role; before != placement.OfLoop || after != placement.Single {

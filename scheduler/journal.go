@@ -10,9 +10,9 @@ import (
 // the journal of the loop keeps their output, warnings, values and files, each within a limit:
 //
 //	journal_output.go   the end of the output, and the first warnings
-//	journal_values.go   the values of the first namespace's cells
+//	journal_values.go   the values of the first namespace's parts
 //	journal_files.go    the created files
-//	journal_outcome.go  how these parts come out of a report
+//	journal_outcome.go  how all of these come out of a report
 //	journal_space.go    received files give way when the disks are full
 //	journal_expiry.go   the end of a journal
 //	journal_query.go    what clients read
@@ -178,9 +178,9 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, at moment) {
 		l.journalNotes(x, x.unheardNotes(t, c), at.level)
 		o = outcomeParts{value: o.value, fileNames: o.fileNames}
 	}
-	isSuccessfulCell := c.Status == Success && t.isCell()
-	hasValue := isSuccessfulCell && len(o.value) > 0 && t.Namespace == x.group[0]
-	hasFiles := isSuccessfulCell && c.Files != nil
+	isSuccessfulPart := c.Status == Success && t.isPart()
+	hasValue := isSuccessfulPart && len(o.value) > 0 && t.Namespace == x.group[0]
+	hasFiles := isSuccessfulPart && c.Files != nil
 	if !hasValue && !hasFiles && !o.hasText() {
 		return
 	}
@@ -188,7 +188,7 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, at moment) {
 	if o.hasText() {
 		from := JournalEntry{Round: x.round, Scope: t.Scope()}
 		j.addOutput(from, &o)
-		j.addWarnings(o.warnings(from, t.isCell()))
+		j.addWarnings(o.warnings(from, t.isPart()))
 	}
 	if hasValue {
 		j.addValue(x.round, o.value, t.scopeOfValue(at.level))

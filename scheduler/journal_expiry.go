@@ -8,7 +8,7 @@ import (
 )
 
 // The record of a closed loop stays for a year or more. Its journal can hold gigabytes, and so
-// stays only as long as the loop's last cells. Its records are then removed in portions.
+// stays only as long as the loop's last parts. Its records are then removed in portions.
 
 const (
 	maxClosedJournals = 4096 // beyond it, the journal with the earliest expiry is removed at once

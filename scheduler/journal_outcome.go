@@ -98,14 +98,14 @@ func (o *outcomeParts) hasText() bool {
 }
 
 // warnings returns the warnings of an outcome, as copies of an entry that names their task.
-func (o *outcomeParts) warnings(from JournalEntry, isCell bool) (list []JournalEntry) {
+func (o *outcomeParts) warnings(from JournalEntry, isPart bool) (list []JournalEntry) {
 	add := func(kind string, text []byte) {
 		if len(text) > 0 {
 			from.Kind, from.Text = kind, clipText(text, maxWarningBytes)
 			list = append(list, from)
 		}
 	}
-	if isCell {
+	if isPart {
 		add(entryDiscarded, o.discarded)
 	} else {
 		add(entryDiscardedByMessage, o.discarded)

@@ -18,7 +18,7 @@ type JournalQuery struct {
 
 // Journal has the output, warnings, values and files of a loop's rounds.
 type Journal struct {
-	Value      string // newest value of the first namespace's cell that the token sees; JSON unless it is cut or has no JSON
+	Value      string // newest value of the first namespace's part that the token sees; JSON unless it is cut or has no JSON
 	ValueRound uint64 // 0 if there is no value
 	Warnings   []JournalEntry
 	FileBytes  uint64

@@ -11,10 +11,10 @@ import (
 // group, and a stored function can import another namespace, whose data it may then print or return.
 // So each entry and each value has the scope of its task, and a token sees it only if it would see that task.
 //
-// A value from below the level scopedValues has no scope. But a cell can use only the imports of its
+// A value from below the level scopedValues has no scope. But a part can use only the imports of its
 // namespace, and these stay there as items. So a token sees such a value if it applies to all of them.
 // If items were removed since the loop began, nobody knows the earlier imports. The token then sees only
-// the newest value, and only while the farm has its cell.
+// the newest value, and only while the farm has its part.
 
 // hidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can be
 // nil. The messages of a loop can leave its group.
@@ -25,7 +25,7 @@ func (t *Token) hidesEntry(e JournalEntry) bool {
 
 func (t *Token) hasPatterns() bool { return t != nil && !t.Unrestricted() }
 
-// scopeOfValue returns roundValue.scope for a cell.
+// scopeOfValue returns roundValue.scope for a part.
 func (t *TaskRecord) scopeOfValue(level uint64) string {
 	if level < scopedValues {
 		return ""
@@ -54,8 +54,8 @@ func newValueFilter(token *Token, x *stepRecord, j *journal, namespaces *namespa
 	seesAnyImport := widest.By == token.ID || matchesAll(token.Namespaces)
 	f.seesUnscoped = token.Sees(widest) && (seesAnyImport || namespaces.keepsImportsOf(x))
 	f.seesNewest = f.seesUnscoped
-	if cell := tasks.find(x.cellID(j.value.round, 0)); cell != nil && cell.isCell() && cell.State == Succeeded {
-		f.seesNewest = token.Sees(cell.Scope())
+	if part := tasks.find(x.partID(j.value.round, 0)); part != nil && part.isPart() && part.State == Succeeded {
+		f.seesNewest = token.Sees(part.Scope())
 		f.seesUnscoped = f.seesUnscoped && f.seesNewest
 	}
 	return f
@@ -89,7 +89,7 @@ func (d *namespaceStore) importsOf(namespace string) (names []string) {
 }
 
 // keepsImportsOf reports whether the first namespace of a loop surely has all imports that the
-// cells of the loop have used.
+// parts of the loop have used.
 func (d *namespaceStore) keepsImportsOf(x *stepRecord) bool {
 	if leadsToMachineCode(x.task.Options) { // a method cannot import
 		return true

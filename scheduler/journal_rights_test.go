@@ -25,7 +25,7 @@ func (s valueScene) removeItem(key string) {
 	s.do(&Submit{ID: "removal", Namespace: "c0", Kind: Patch, Body: d.Encode()})
 }
 
-// runRounds lets one cell succeed for each name. It first finds out that it needs the namespace with
+// runRounds lets one part succeed for each name. It first finds out that it needs the namespace with
 // that name, unless the name is empty.
 func (s valueScene) runRounds(imports ...string) {
 	for _, name := range imports {
@@ -44,7 +44,7 @@ func (s valueScene) runRounds(imports ...string) {
 	}
 }
 
-func TestValuesAreFilteredLikeTheirCells(t *testing.T) {
+func TestValuesAreFilteredLikeTheirParts(t *testing.T) {
 	const all, none = "4 [1 2 3 4]", " []"
 	for name, row := range map[string]struct {
 		play             func(valueScene)

@@ -16,15 +16,15 @@ import (
 // gaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others stay. A client
 // that asks for the bundles from 0 on learns that its folder will be incomplete.
 //
-// The cells of a loop's last round hold their files too, so these bundles free nothing by themselves.
-// Such a cell goes with its bundle, but only while the farm refuses work. A cell with a value or with
+// The parts of a loop's last round hold their files too, so these bundles free nothing by themselves.
+// Such a part goes with its bundle, but only while the farm refuses work. A part with a value or with
 // standard output stays even then: a receipt says nothing about these, and a repeated command prints them.
 
 const (
 	// freedBundles is the number of bundles that give way in one log entry.
 	freedBundles = 256
-	// lastCellsTime is the time after the end of a loop in which its client reads the last cells.
-	lastCellsTime = 10 * second
+	// lastPartsTime is the time after the end of a loop in which its client reads the last parts.
+	lastPartsTime = 10 * second
 )
 
 // ReceiveFiles records that a client has written the files of a loop. It needs feature level 11.
@@ -86,7 +86,7 @@ func (l *stepStore) reclaimer(retention *retentionStore, isFull bool, at moment)
 type yieldingBundle struct {
 	*JournalBundle
 	journal *journal
-	cell    *TaskRecord // it holds the same files, and must go too; can be nil
+	part    *TaskRecord // it holds the same files, and must go too; can be nil
 }
 
 // FilesCanGiveWay reports whether FreeFiles would remove files at a log time.
@@ -125,16 +125,16 @@ func (r fileReclaimer) oldestOf(j *journal) (b yieldingBundle, yields bool) {
 	if x == nil || x.serial != j.serial { // the farm has forgotten the loop
 		return b, true
 	}
-	b.cell = r.retention.cellWithFiles(x, b.Round, slices.Index(x.group, b.Namespace))
-	if b.cell == nil {
+	b.part = r.retention.partWithFiles(x, b.Round, slices.Index(x.group, b.Namespace))
+	if b.part == nil {
 		return b, true
 	}
 	isAtRest := x.undone || x.hasSucceeded() || x.isStopped()
-	mayLoseCells := r.isFull && isAtRest && x.active+lastCellsTime <= r.at.now
-	if !mayLoseCells || b.cell.hasValueOrOutput() {
+	mayLoseParts := r.isFull && isAtRest && x.active+lastPartsTime <= r.at.now
+	if !mayLoseParts || b.part.hasValueOrOutput() {
 		return b, false
 	}
-	return b, !r.retention.needed(b.cell.ID, r.at)
+	return b, !r.retention.needed(b.part.ID, r.at)
 }
 
 // hasValueOrOutput reports whether a command prints something on standard output for a succeeded task.
@@ -143,10 +143,10 @@ func (t *TaskRecord) hasValueOrOutput() bool {
 	return t.LargeResult != nil || len(o.value) > 0 || len(o.stdout) > 0
 }
 
-// cellWithFiles returns the cell of a loop's round if it has succeeded and holds files, or nil.
-func (r *retentionStore) cellWithFiles(x *stepRecord, round uint64, position int) *TaskRecord {
-	t := r.task(x.cellID(round, position))
-	if !t.isCell() || t.State != Succeeded || t.OutputFiles() == nil {
+// partWithFiles returns the part of a loop's round if it has succeeded and holds files, or nil.
+func (r *retentionStore) partWithFiles(x *stepRecord, round uint64, position int) *TaskRecord {
+	t := r.task(x.partID(round, position))
+	if !t.isPart() || t.State != Succeeded || t.OutputFiles() == nil {
 		return nil
 	}
 	return t
@@ -182,20 +182,20 @@ func (r fileReclaimer) remove(b yieldingBundle) {
 	j.removeStored(b.JournalBundle, b.Number)
 	j.gaveWay, j.gaveWayRound = b.Number+1, b.Round
 	j.save()
-	if b.cell != nil {
-		r.retention.forgetFinished(b.cell, r.at)
+	if b.part != nil {
+		r.retention.forgetFinished(b.part, r.at)
 	}
 }
 
-// forgetCellsWithFiles removes a portion of the cells that would keep the last files of a removed loop.
+// forgetPartsWithFiles removes a portion of the parts that would keep the last files of a removed loop.
 // It reports whether it has finished.
-func (r *retentionStore) forgetCellsWithFiles(x *stepRecord, entry *portionUse, portion uint64, at moment) bool {
+func (r *retentionStore) forgetPartsWithFiles(x *stepRecord, entry *portionUse, portion uint64, at moment) bool {
 	if at.level < yieldingFiles {
 		return true
 	}
 	for position := range x.group {
 		for _, round := range []uint64{x.done, x.done + 1} {
-			t := r.cellWithFiles(x, round, position)
+			t := r.partWithFiles(x, round, position)
 			if t == nil || r.needed(t.ID, at) {
 				continue
 			}

@@ -84,18 +84,18 @@ func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
 	}
 }
 
-func TestLastCellsGiveWayOnlyOnFullDisks(t *testing.T) {
+func TestLastPartsGiveWayOnlyOnFullDisks(t *testing.T) {
 	s := newFilmScene(t, yieldingFiles, 2)
 	s.open("m", 1)
 	s.shoot("l", "l", "m")
 	s.do(s.receipt("l", 2))
 	s.do(&SetFull{Reason: "n1"})
 	s.do(&FreeFiles{Bytes: 1 << 30})
-	s.wantFrames("l1 l2 m1", "l2 m1") // the client has yet to read the cell
-	if s.state.FilesCanGiveWay(s.now) || !s.state.FilesCanGiveWay(s.now+lastCellsTime) {
+	s.wantFrames("l1 l2 m1", "l2 m1") // the client has yet to read the part
+	if s.state.FilesCanGiveWay(s.now) || !s.state.FilesCanGiveWay(s.now+lastPartsTime) {
 		t.Error("the leader does not ask again at the right time")
 	}
-	s.wait(lastCellsTime)
+	s.wait(lastPartsTime)
 	s.do(&SetFull{})
 	s.do(&FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l2 m1", "l2 m1")
@@ -106,7 +106,7 @@ func TestLastCellsGiveWayOnlyOnFullDisks(t *testing.T) {
 	s.wantFrames("l2 m1", "m1")
 }
 
-func TestLastCellsWithResultsStayOnFullDisks(t *testing.T) {
+func TestLastPartsWithResultsStayOnFullDisks(t *testing.T) {
 	for _, result := range []*api.Outcome{{Value: []byte("42")}, {Stdout: []byte("42")}} {
 		s := newFilmScene(t, yieldingFiles, 2)
 		s.shoot("l")
@@ -114,7 +114,7 @@ func TestLastCellsWithResultsStayOnFullDisks(t *testing.T) {
 		s.do(report)
 		s.do(s.receipt("l", 2))
 		s.do(&SetFull{Reason: "n1"})
-		s.wait(lastCellsTime)
+		s.wait(lastPartsTime)
 		s.do(&FreeFiles{Bytes: 1 << 30})
 		s.wantFrames("l1 l2", "l2")
 		s.wantState(report.Task, Succeeded)
@@ -169,7 +169,7 @@ func TestRemovalOfALoopFreesItsFiles(t *testing.T) {
 	}
 }
 
-func TestLastCellsWithFilesGoInPortions(t *testing.T) {
+func TestLastPartsWithFilesGoInPortions(t *testing.T) {
 	s := filmScene{newJournalScene(t, yieldingFiles, 1, len(trio))}
 	portion := s.smallPortion()
 	for _, name := range trio {
@@ -178,7 +178,7 @@ func TestLastCellsWithFilesGoInPortions(t *testing.T) {
 	}
 	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
 	if s.state.StepInfo("l", nil) == nil {
-		t.Error("one entry has removed all cells")
+		t.Error("one entry has removed all parts")
 	}
 	for range trio {
 		s.reload()
@@ -190,7 +190,7 @@ func TestLastCellsWithFilesGoInPortions(t *testing.T) {
 	s.wantFrames(strings.Join(trio, " "), "")
 }
 
-func TestRemovalOfALoopLeavesItsCellsWithoutFiles(t *testing.T) {
+func TestRemovalOfALoopLeavesItsPartsWithoutFiles(t *testing.T) {
 	s := newFilmScene(t, yieldingFiles, 1)
 	report := s.reportWith(&api.Outcome{}, "")
 	s.do(report)

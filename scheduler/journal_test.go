@@ -93,7 +93,7 @@ func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
 	s.wantEntries(j.Output, "1 c0 stdout one", "1 c0 cut", "1 outside stderr x\nwarning: odd", "2 c0 stdout last words")
 	s.wantEntries(j.Warnings, "1 c0 discarded a.csv", "1 outside notice slow", "1 outside printed warning: odd")
 	if j.ValueRound != 0 {
-		t.Errorf("a failed cell has left the value %s", j.Value)
+		t.Errorf("a failed part has left the value %s", j.Value)
 	}
 
 	limited := &Token{ID: "web", Grant: Grant{Role: RoleRun, Namespaces: []string{"c*"}, Queues: allNames}}
@@ -229,7 +229,7 @@ func TestJournalFollowsStretches(t *testing.T) {
 		for len(s.heads()) > 0 && s.loop().RunningRound != round {
 			task := s.heads()[0]
 			c := s.run(task)
-			if task.isCell() && !s.state.DraftOf(task).Stores {
+			if task.isPart() && !s.state.DraftOf(task).Stores {
 				c.Outcome = s.reportWith(&api.Outcome{Value: []byte(value), Notice: value}, "").Outcome
 			}
 			s.state.Step(c)

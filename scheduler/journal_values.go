@@ -2,7 +2,7 @@ package scheduler
 
 import "farm/internal/wire"
 
-// A journal keeps the newest value of the first namespace's cell, and a series of earlier values
+// A journal keeps the newest value of the first namespace's part, and a series of earlier values
 // that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it would
 // exceed maxPoints, the stride doubles, and every second point goes. So after 1,000 rounds it has
 // all rounds, and after a million every 1,024th.
@@ -13,11 +13,11 @@ const (
 	maxNumberBytes = 32
 )
 
-// roundValue is the value of a cell. The round is 0 if there is none.
+// roundValue is the value of a part. The round is 0 if there is none.
 type roundValue struct {
 	round uint64
 	text  string
-	scope string // of the cell, from Scope.AppendKey; empty below the level scopedValues
+	scope string // of the part, from Scope.AppendKey; empty below the level scopedValues
 }
 
 // scopedPointVersion is the format of a point with a scope.

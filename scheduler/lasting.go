@@ -45,11 +45,11 @@ const (
 const exempt = math.MaxUint64
 
 // lastingChecks has the feature level from which each check gets each kind. A check that is no rule
-// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty cell.
+// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty column.
 var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 	forCallers: {
 		lastingLoop:       loopsAsCallers,
-		lastingStep:       exempt, // its cells are tasks, and a resumption checks each call
+		lastingStep:       exempt, // its parts are tasks, and a resumption checks each call
 		lastingDeployment: exempt, // it calls nothing by itself
 		lastingVersion:    exempt, // likewise
 		lastingSchedule:   FirstLevel,
@@ -58,7 +58,7 @@ var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 	},
 	forHeir: {
 		lastingLoop:       lastingTokens,
-		lastingStep:       exempt, // its cells are tasks, and a resumption checks each task
+		lastingStep:       exempt, // its parts are tasks, and a resumption checks each task
 		lastingDeployment: FirstLevel,
 		lastingVersion:    exempt, // a rollback has the token of its own client
 		lastingSchedule:   FirstLevel,
@@ -219,12 +219,12 @@ func (t *TaskRecord) asLasting() lastingWork {
 	return w
 }
 
-// createsCells reports whether a loop will create further cells without another command.
-func (x *stepRecord) createsCells() bool {
+// createsParts reports whether a loop will create further parts without another command.
+func (x *stepRecord) createsParts() bool {
 	switch {
 	case x.undone || x.ending || x.hasSucceeded():
 		return false
-	case x.resumeFrom != 0, x.round > x.done && x.lacksCells() && !x.refused:
+	case x.resumeFrom != 0, x.round > x.done && x.lacksParts() && !x.refused:
 		return true
 	}
 	return !x.needsRepair() && !x.stopping && x.round < x.rounds

@@ -11,10 +11,10 @@ import (
 )
 
 func TestEachCheckDecidesEachKind(t *testing.T) {
-	for check, cells := range lastingChecks {
-		for kind, level := range cells {
+	for check, row := range lastingChecks {
+		for kind, level := range row {
 			if level == 0 || lastingNouns[kind] == "" {
-				t.Errorf("check %d has no cell for the kind %d (%s)", check, kind, lastingNouns[kind])
+				t.Errorf("check %d has no column for the kind %d (%s)", check, kind, lastingNouns[kind])
 			}
 		}
 	}
@@ -23,7 +23,7 @@ func TestEachCheckDecidesEachKind(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(source), " exempt,\n") {
-		t.Error("an exempt cell lacks its reason")
+		t.Error("an exempt column lacks its reason")
 	}
 }
 
@@ -40,7 +40,7 @@ func newLoopInBank(t *testing.T, program string, group ...string) *loopInBank {
 	return s
 }
 
-// leaveOnlyAMessage ends the cells of the round. The first one sends A.Pay to its own namespace.
+// leaveOnlyAMessage ends the parts of the round. The first one sends A.Pay to its own namespace.
 func (s *loopInBank) leaveOnlyAMessage(id string) {
 	s.t.Helper()
 	first := s.open.Group[0]
@@ -82,7 +82,7 @@ func TestDeploymentRespectsARunningLoop(t *testing.T) {
 	s := newLoopInBank(t, "", "acct-1")
 	s.want(OK, "", &RaiseLevel{loopsAsCallers})
 	for _, c := range strandingCommands() {
-		s.wantConflict(s.ci, c, "loop l calls A.Tick", `"farm task cancel l"`) // rather than its waiting cell
+		s.wantConflict(s.ci, c, "loop l calls A.Tick", `"farm task cancel l"`) // rather than its waiting part
 	}
 	s.leaveOnlyAMessage("slow")
 	renamed := deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tock")
@@ -158,8 +158,8 @@ func TestDeploymentRespectsTheProgramOfALoop(t *testing.T) {
 	}
 }
 
-// newLoopOfCells returns a bank whose token web has a loop in two namespaces. Only the cell in a0 is live.
-func newLoopOfCells(t *testing.T, lifetime int64) *loopInBank {
+// newLoopOfParts returns a bank whose token web has a loop in two namespaces. Only the part in a0 is live.
+func newLoopOfParts(t *testing.T, lifetime int64) *loopInBank {
 	s := &loopInBank{newStepBank(t), &OpenStep{ID: "l", Group: []string{"b0", "a0"}, Rounds: 3, Task: &Submit{Kind: Run}}}
 	s.web = s.runner("old", lifetime, "a*", "b*")
 	s.want(OK, s.web, s.open)
@@ -168,7 +168,7 @@ func newLoopOfCells(t *testing.T, lifetime int64) *loopInBank {
 }
 
 func TestHandOverChecksLoops(t *testing.T) {
-	s := newLoopOfCells(t, 0)
+	s := newLoopOfParts(t, 0)
 	toNarrow := &HandOverToken{s.web, s.runner("narrow", 0, "a*")}
 	if r := mustLoad(s.state.settled()).Step(toNarrow); r.Code != OK {
 		t.Errorf("at level 9, the hand-over gets %+v", r)
@@ -204,9 +204,9 @@ func TestHeirOfALoopNeedsTheAllowance(t *testing.T) {
 
 func TestLoopsAndJobsKeepTheirExpiredTokens(t *testing.T) {
 	for level, keeps := range map[uint64]bool{lastingTokens - 1: false, lastingTokens: true} {
-		s := newLoopOfCells(t, 60*second)
-		cell := s.state.Head("a0").ID
-		s.report(cell, Complete{Status: Permanent})
+		s := newLoopOfParts(t, 60*second)
+		part := s.state.Head("a0").ID
+		s.report(part, Complete{Status: Permanent})
 		mapper, idle := s.runner("mapper", 60*second, "*"), s.runner("idle", 60*second, "*")
 		s.want(OK, mapper, &OpenJob{ID: "j", Fold: "sum"})
 		s.state.Step(&RaiseLevel{level})
@@ -217,8 +217,8 @@ func TestLoopsAndJobsKeepTheirExpiredTokens(t *testing.T) {
 				t.Errorf("level %d: token %s is kept: %t", level, token, got)
 			}
 		}
-		s.want(OK, s.admin, &Retry{ID: cell})
-		s.send(cell)
+		s.want(OK, s.admin, &Retry{ID: part})
+		s.send(part)
 		s.wantLoop(map[bool]TaskState{false: Failed, true: Running}[keeps], 1)
 	}
 }

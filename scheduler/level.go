@@ -387,16 +387,16 @@ const (
 	spanlessFailures = 10
 
 	// restartedScripts is the level from which a loop marks its namespaces, and from which the command of
-	// an interrupted step runs its cancelled cells again. See steps_marks.go and steps_repeat.go.
+	// an interrupted step runs its cancelled parts again. See steps_marks.go and steps_repeat.go.
 	restartedScripts = 10
 	// undoneRepairs is the level from which a repaired loop can be undone. See steps_repair.go.
 	undoneRepairs = 10
 	// lentRetries is the level from which the messages of a loop get its retries, and resumed
 	// tasks get a backoff with their first retries. See lendRetries.
 	lentRetries = 10
-	// correctedCells is the level from which the new code of a resumed loop also replaces a cell with a
+	// correctedParts is the level from which the new code of a resumed loop also replaces a part with a
 	// checkpoint. See continuesCheckpoint.
-	correctedCells = 10
+	correctedParts = 10
 	// skippedMessages is the level from which a loop can continue without a failed message. See SkipMessage.
 	skippedMessages = 10
 
@@ -406,16 +406,16 @@ const (
 	// singleAnswers is the level from which the error that a request returns uses no retry that a step
 	// has lent to it. See retriesAfter.
 	singleAnswers = 11
-	// unrepeatedCells is the level from which an interrupted step does not repeat a cell with the loss
-	// limit 1 that may have begun. See removeInterruptedCell.
-	unrepeatedCells = 11
+	// unrepeatedParts is the level from which an interrupted step does not repeat a part with the loss
+	// limit 1 that may have begun. See removeInterruptedPart.
+	unrepeatedParts = 11
 	// lastingArguments is the level from which a loop remembers its --store-every even if no stretch has
 	// begun. See lendsArguments.
 	lastingArguments = 11
 	// scopedValues is the level from which a journal records the scope of each value. See journal_rights.go.
 	scopedValues = 11
 	// yieldingFiles is the level from which the received files of loops give way on full disks, and from
-	// which the removal of a loop includes its last cells with files. See journal_space.go.
+	// which the removal of a loop includes its last parts with files. See journal_space.go.
 	yieldingFiles = 11
 	// uncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped stretches.
 	uncountedDrops = 11

@@ -77,13 +77,13 @@ func TestLoopWaitsForAWaveThatHasTasks(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s := newSceneOfLevel(t, level)
 		s.do(loopOf(1, false))
-		cell := s.state.Head("c0").ID
-		s.do(s.logReport(cell, "c0", "c1"))
+		part := s.state.Head("c0").ID
+		s.do(s.logReport(part, "c0", "c1"))
 		s.runRound()
-		s.do(s.logReport(cell+"/0", "c2"))
-		s.wantState(cell+"/0/0", Queued)
-		s.do(s.logReport(cell + "/1"))
-		s.wantState(cell+"/0/0", Running)
+		s.do(s.logReport(part+"/0", "c2"))
+		s.wantState(part+"/0/0", Queued)
+		s.do(s.logReport(part + "/1"))
+		s.wantState(part+"/0/0", Running)
 	})
 }
 
@@ -91,8 +91,8 @@ func TestUndoRemovesTheMessagesOfItsGroup(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s := newSceneOfLevel(t, level)
 		s.do(&OpenStep{ID: "a", Group: trio[:2]})
-		s.cell("a", 0)
-		s.do(s.logReport("a-0", "c1", "bank")) // c1 never gets its cell
+		s.part("a", 0)
+		s.do(s.logReport("a-0", "c1", "bank")) // c1 never gets its part
 		s.end("a-0/1", Permanent)
 		s.do(&ChangeStep{ID: "a", Change: UndoStep})
 		s.refused(&Retry{ID: "a-0/0"}, NotFound, "")
@@ -104,11 +104,11 @@ func TestUndoRemovesTheMessagesOfItsGroup(t *testing.T) {
 func (s *scene) failMessage() string {
 	s.t.Helper()
 	s.do(loopOf(1, false))
-	cell := s.state.Head("c0").ID
-	s.do(s.logReport(cell, "c1"))
+	part := s.state.Head("c0").ID
+	s.do(s.logReport(part, "c1"))
 	s.runRound()
-	s.end(cell+"/0", Failure)
-	return cell + "/0"
+	s.end(part+"/0", Failure)
+	return part + "/0"
 }
 
 func TestLoopLendsNoRetriesThatItLacks(t *testing.T) {
@@ -133,14 +133,14 @@ func TestResumedMessageGetsTheResourcesOfItsLoop(t *testing.T) {
 
 func TestRepliesOfALoopStartInTheirOrder(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
-		s, cell := newBankWithLoop(t)
+		s, part := newBankWithLoop(t)
 		s.state.Step(&RaiseLevel{level})
 		c := Complete{Status: Success}
-		c.ask(cell+"/1", "acct-1", "acct-2")
-		c.ask(cell+"/2", "acct-1", "acct-3")
-		s.report(cell, c)
-		s.send(cell + "/2")
-		s.send(cell + "/1")
+		c.ask(part+"/1", "acct-1", "acct-2")
+		c.ask(part+"/2", "acct-1", "acct-3")
+		s.report(part, c)
+		s.send(part + "/2")
+		s.send(part + "/1")
 		for _, reply := range c.Replies {
 			if got := s.state.Head("acct-1").ID; got != reply {
 				t.Fatalf("%s has its turn, want %s", got, reply)

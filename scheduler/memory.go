@@ -187,7 +187,7 @@ func (s *State) lackOfMemory(token string) Result {
 
 // needsMemory reports whether a submission would add to a full account.
 func (s *State) needsMemory(c *Submit) bool {
-	if s.steps.needsCell(c.Step) {
+	if s.steps.needsPart(c.Step) {
 		return false
 	}
 	if c.Kind != Run && !s.changeNeedsMemory(c) {

@@ -266,9 +266,9 @@ func TestRemovalOfTheBackupWaitsForARequest(t *testing.T) {
 func TestLoopRestsInAPause(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(2, false))
-	s.state.useUpPortions() // so that the second round has no cells yet
-	for _, cell := range s.heads() {
-		s.do(s.logReport(cell.ID))
+	s.state.useUpPortions() // so that the second round has no parts yet
+	for _, part := range s.heads() {
+		s.do(s.logReport(part.ID))
 	}
 	s.restorePaused()
 	s.wait(Retention)
@@ -284,10 +284,10 @@ func TestWithheldMessageInAPause(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&RaiseLevel{NewestLevel})
 	s.do(&OpenStep{ID: "s", Group: trio})
-	s.cell("s", 0)
-	s.do(s.logReport("s-0", "c1")) // the message waits for the cell of c1
+	s.part("s", 0)
+	s.do(s.logReport("s-0", "c1")) // the message waits for the part of c1
 	s.restorePaused()
-	s.wait(Retention) // the step would give up its missing cells
+	s.wait(Retention) // the step would give up its missing parts
 	drop := &Submit{ID: "drop", Namespace: "c1", Kind: Drop}
 	s.refused(drop, Limit, `"farm task list --ns c1"`)
 	if !s.wantState("s-0/0", Queued).isWithheld() {

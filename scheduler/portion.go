@@ -32,7 +32,7 @@ const (
 	waking                  // blocked tasks, see transaction_rerun.go
 	turning                 // tasks that leave a line without a worker, so that the next one has its turn
 	avoiding                // retries that wait for a better worker, see task_fault.go
-	stepping                // cells and messages of steps, see steps.go
+	stepping                // parts and messages of steps, see steps.go
 	releasing               // tasks that wait for memory, see memory_wait.go
 	copying                 // bytes of forks and restores; portion_bytes.go has this chore and the next three
 	dropping                // bytes of removed namespaces

@@ -126,7 +126,7 @@ func TestResumedOutcomesComeInPortions(t *testing.T) {
 	outcome := make([]byte, s.smallPortion())
 	s.do(&OpenStep{ID: "l", Group: trio})
 	for position, name := range trio {
-		s.cell("l", position)
+		s.part("l", position)
 		s.do(s.logReport(s.state.Head(name).ID, name))
 		failure := s.logReport(s.state.Head(name).ID)
 		failure.Status, failure.Delta, failure.Outcome = Permanent, Delta{}, outcome

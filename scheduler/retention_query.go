@@ -50,7 +50,7 @@ func (s *State) RealRetention(now int64) *RealRetention {
 }
 
 // usages returns the usage of the limits of finished tasks. The output of loops stays for as long as
-// their last cells, so it counts among the kept bytes. It has its own limits, and roomToKeep leaves it out.
+// their last parts, so it counts among the kept bytes. It has its own limits, and roomToKeep leaves it out.
 func (r *retentionStore) usages(at moment, loopOutput uint64) (list []LimitUsage) {
 	add := func(name string, used, limit amount, expires bool) {
 		list = append(list,

@@ -6,8 +6,8 @@ package scheduler
 //
 //	func (c *SetQueue) row() row { return setQueueRules.of(c) }
 //
-// Commands with the same answers share a row. No cell has a default, so the author of a command
-// decides each question. TestEachCommandHasARow fails for a command without a row, and for an empty cell.
+// Commands with the same answers share a row. No column has a default, so the author of a command
+// decides each question. TestEachCommandHasARow fails for a command without a row, and for an empty column.
 
 // rules is the row for commands of the type C.
 type rules[C Command] struct {
@@ -104,22 +104,22 @@ func (r *rules[C]) stillCancels(s *State, c Command) bool { return r.continues(s
 
 func (r *rules[C]) duringPause(s *State, c Command) pauseRule { return r.paused(s, c.(C)) }
 
-// ---- cells that many rows have ----
+// ---- functions that many rows have in a column ----
 
 func onlyNodes[C Command](C) Right { return 0 }
 func mayRun[C Command](C) Right    { return MayRun }
 func mayManage[C Command](C) Right { return MayManage }
 
-// anyPatterns is the cell covers of a command that uses no names.
+// anyPatterns fills the column "covers" for a command that uses no names.
 func anyPatterns[C Command](*State, *Token, C) Result { return Result{Code: OK} }
 
-// noPatterns is the cell covers of a command that concerns the whole farm.
+// noPatterns fills the column "covers" for a command that concerns the whole farm.
 func noPatterns[C Command](_ *State, t *Token, _ C) Result {
 	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
 }
 
-// admitsItsValues is the cell holds of a command whose own rule checks the very values that it then
-// holds. Missing is one of several answers there, and their order is released.
+// admitsItsValues fills the column "holds" for a command whose own rule checks the very values that it
+// then holds. Missing is one of several answers there, and their order is released.
 func admitsItsValues[C Command](*State, C) *TaskOptions { return nil }
 
 func holdsNothing[C Command](*State, C) *TaskOptions { return nil }

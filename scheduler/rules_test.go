@@ -66,7 +66,7 @@ func TestEachCommandHasARow(t *testing.T) {
 		row := reflect.ValueOf(rowOf(commands[name])).Elem()
 		for i := range row.NumField() {
 			if row.Field(i).IsZero() {
-				t.Errorf("the row of %s has no cell %s", name, row.Type().Field(i).Name)
+				t.Errorf("the row of %s has no column %s", name, row.Type().Field(i).Name)
 			}
 		}
 	}

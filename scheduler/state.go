@@ -292,7 +292,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
-		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, members: map[string]*stepRecord{}, cellsIn: map[string]int{}},
+		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, members: map[string]*stepRecord{}, partsIn: map[string]int{}},
 		latecomers:   newLatecomers(),
 		otherTimers:  otherTimers{},
 		messages:     messageList{},
@@ -389,7 +389,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 		t.awaiting = true
 		s.namespaces.countAwaiting(t, 1)
 		s.latecomers.add(t)
-		s.steps.countLateCell(t, 1)
+		s.steps.countLatePart(t, 1)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):

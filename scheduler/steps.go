@@ -7,15 +7,16 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// A step runs one task in each namespace of a group. As in the API, that task is called a cell here
-// even if it calls a compiled method. The step's messages are all descendants of its cells, except
-// for timers. A part is the step's share of one namespace: the cell, and the messages that run there.
+// A step runs one task in each namespace of a group. That task is the step's part in the namespace: a
+// cell, or the call of a method. Released names such as StepInfo.Cells say "cell" for both. The
+// namespaces of the group are its members. The step's messages are all descendants of its parts, except
+// for timers.
 //
 // The method State.Step in apply.go is unrelated. A job could not serve as the record of a step,
 // because a job has one program, takes no methods, and keeps all its tasks.
 //
-// The client of a plain step submits the cells, because each can have its own code, and because the
-// farm may lack space for all at once. A loop is a step whose cells the farm creates, once a round.
+// The client of a plain step submits the parts, because each can have its own code, and because the
+// farm may lack space for all at once. A loop is a step whose parts the farm creates, once a round.
 //
 //	steps_open.go    OpenStep begins, repeats or resumes a step
 //	steps_repeat.go  a plain step meets its command again
@@ -48,17 +49,17 @@ const (
 	clientPatience = 60 * second
 )
 
-// partFlags describes the part of a step in one namespace of its group.
-type partFlags = byte
+// memberFlags records what a step has done in one namespace of its group.
+type memberFlags = byte
 
 const (
-	cellExpected  partFlags = 1 << iota // the client has yet to submit the cell
-	cellSucceeded                       // only in a plain step
-	cellOvertaken                       // a message has succeeded before the cell
-	partChanged                         // the step has changed it, and no undo has restored it
-	partReset                           // it was set, restored or removed after such a change
-	partVoted                           // it wants the loop to end after this round
-	partRemoved                         // a method of the step has removed it
+	partExpected  memberFlags = 1 << iota // the client has yet to submit the part
+	partSucceeded                         // only in a plain step
+	partOvertaken                         // a message has succeeded before the part
+	memberChanged                         // the step has changed it, and no undo has restored it
+	memberReset                           // it was set, restored or removed after such a change
+	memberVoted                           // it wants the loop to end after this round
+	memberRemoved                         // a method of the step has removed it
 )
 
 // stepRecord is a plain step or a loop.
@@ -66,18 +67,18 @@ type stepRecord struct {
 	// These fields rarely change, and have a record of their own.
 	id    string
 	group []string // assignments share it, so it is replaced and never changed
-	task  *Submit  // the cell of a loop, or the code and options of a resumption; can be nil
+	task  *Submit  // the part of a loop, or the code and options of a resumption; can be nil
 
 	stepProgress
-	parts    []partFlags // by position
+	members  []memberFlags // by position
 	stretch  stretches
 	foothold foothold
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
-	expected    int            // parts with cellExpected
-	live, cells int            // live tasks, and the cells among them
-	lateCells   int            // cells that are latecomers
+	expected    int            // members with partExpected
+	live, parts int            // live tasks, and the parts among them
+	lateParts   int            // parts that are latecomers
 	admitted    int            // live tasks in the phase admitted
 	inWave      map[uint64]int // live tasks of a loop by their wave
 	held        map[int]*heap.Heap[heldMessage]
@@ -88,7 +89,7 @@ type stepRecord struct {
 
 	// Work for advanceStep.
 	pending bool     // it is in stepStore.pending
-	gates   []int    // positions whose cells may admit messages now
+	gates   []int    // positions whose parts may admit messages now
 	stalled []string // namespaces in which a message of the loop has just failed
 }
 
@@ -99,23 +100,23 @@ type stepProgress struct {
 	began      int64  // log times, like wake
 	active     int64  // of the last event
 	wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
-	lastChange uint64 // counters.Order when it last set partChanged
+	lastChange uint64 // counters.Order when it last set memberChanged
 
-	alone   bool   // the step has begun in one namespace, whose cell has the ID of the step itself
-	aloneAt uint64 // the position of that cell, see withMovedCell
+	alone   bool   // the step has begun in one namespace, whose part has the ID of the step itself
+	aloneAt uint64 // the position of that part, see withMovedPart
 
-	sealed bool // the client submits no more cells for now
+	sealed bool // the client submits no more parts for now
 	holds  bool // it holds the attachments of task
 	ending bool // its live and failed tasks are being removed
 	shared bool // it can have tasks of other tokens than by
 
-	interrupted bool   // the client of a plain step has cancelled its cells
+	interrupted bool   // the client of a plain step has cancelled its parts
 	repaired    bool   // the trails of a loop include a repair
 	hadInterval bool   // a command has taken OpenStep.StoreEvery from a loop
 	continued   uint64 // counters.Order at the last command that has continued a loop
 
 	undone   bool
-	tookBack bool   // the undo has taken back more than failed cells, so the ID cannot run again
+	tookBack bool   // the undo has taken back more than failed parts, so the ID cannot run again
 	undoneBy string // token of the last undo of a plain step
 	removed  uint64 // waiting and failed messages that undoes have removed, from the level keptMessages
 	kept     uint64 // the same for the messages that they have kept
@@ -126,27 +127,27 @@ type stepProgress struct {
 	rounds   uint64 // 0 in a plain step
 	round    uint64 // the newest that has begun, from 1
 	done     uint64 // completed rounds
-	created  uint64 // cells of the newest round so far
+	created  uint64 // parts of the newest round so far
 	wave     uint64 // see steps_order.go
 	failed   uint64 // failed and cancelled tasks of a loop
 	stopping bool   // no further round begins
 	agreed   bool   // all namespaces have voted to stop
-	refusal  string // the reason why the next cell cannot be created, or empty
+	refusal  string // the reason why the next part cannot be created, or empty
 	refused  bool   // that reason does not pass by itself
 }
 
 func (x *stepRecord) isLoop() bool { return x.rounds > 0 }
 
-// isIdle reports whether no live cell can explain the silence of the client. A latecomer does not
+// isIdle reports whether no live part can explain the silence of the client. A latecomer does not
 // count: two steps whose clients have died could otherwise wait for each other for ever.
-func (x *stepRecord) isIdle() bool { return x.cells == x.lateCells }
+func (x *stepRecord) isIdle() bool { return x.parts == x.lateParts }
 
-// isUndoneForGood reports whether a repeated step would skip cells whose work an undo has taken back.
+// isUndoneForGood reports whether a repeated step would skip parts whose work an undo has taken back.
 func (x *stepRecord) isUndoneForGood() bool { return x.undone && (x.tookBack || x.ending) }
 
-// cellID returns the ID of the cell for a position. In a loop, that cell belongs to the given round.
+// partID returns the ID of the part for a position. In a loop, that part belongs to the given round.
 // Its ID is never used again, because a late report must not pass for one of a later round.
-func (x *stepRecord) cellID(round uint64, position int) string {
+func (x *stepRecord) partID(round uint64, position int) string {
 	switch {
 	case x.isLoop():
 		return x.id + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.suffixOf(round), 36)
@@ -156,21 +157,21 @@ func (x *stepRecord) cellID(round uint64, position int) string {
 	return group.TaskID(x.id, position)
 }
 
-// expect sets or clears the flag cellExpected.
+// expect sets or clears the flag partExpected.
 func (x *stepRecord) expect(position int, expected bool) {
-	switch was := x.parts[position]&cellExpected != 0; {
+	switch was := x.members[position]&partExpected != 0; {
 	case expected && !was:
-		x.parts[position] |= cellExpected
+		x.members[position] |= partExpected
 		x.expected++
 	case was && !expected:
-		x.parts[position] &^= cellExpected
+		x.members[position] &^= partExpected
 		x.expected--
 	}
 }
 
-// positionsWith returns the positions of the parts that have a flag.
-func (x *stepRecord) positionsWith(flag partFlags) (list []int) {
-	for i, flags := range x.parts {
+// positionsWith returns the positions of the members that have a flag.
+func (x *stepRecord) positionsWith(flag memberFlags) (list []int) {
+	for i, flags := range x.members {
 		if flags&flag != 0 {
 			list = append(list, i)
 		}
@@ -225,7 +226,7 @@ func (s *State) advanceStep(x *stepRecord) {
 		s.advanceLoop(x)
 	default:
 		s.resumeTasks(x)
-		s.admitBehindCells(x)
+		s.admitBehindParts(x)
 	}
 	x.gates, x.stalled = nil, nil
 	s.footholds.releaseIfHalted(x, s.moment())
@@ -247,7 +248,7 @@ func (x *stepRecord) isOver(now int64) bool {
 	case x.live > 0 || x.ending || x.resumeFrom != 0:
 		return false
 	case x.undone: // each restore would load it again
-		return x.sealed || !x.hasChangedPart()
+		return x.sealed || !x.hasChangedMember()
 	case x.isLoop():
 		return x.hasSucceeded() || (x.isStopped() && x.active+Retention <= now)
 	}

@@ -26,11 +26,11 @@ func newAskingLoop(t *testing.T, level uint64, loop *OpenStep, own uint32) askin
 	slices.Sort(has)
 	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
 	s.want(OK, s.ci, loop)
-	cell := s.state.Head("acct-1").ID
+	part := s.state.Head("acct-1").ID
 	c := Complete{Status: Success}
-	c.ask(cell+"/1", "acct-1", "acct-2").Retries = own
-	s.report(cell, c)
-	return askingLoop{bank: s, request: cell + "/1"}
+	c.ask(part+"/1", "acct-1", "acct-2").Retries = own
+	s.report(part, c)
+	return askingLoop{bank: s, request: part + "/1"}
 }
 
 // wantAttempts lets a task fail until it has no retry left, and checks the number of these attempts.
@@ -143,15 +143,15 @@ func TestAnswerInALoopWithStretches(t *testing.T) {
 	loop := payingLoop(4, false)
 	loop.StoreEvery = 60 * second
 	s := newAskingLoop(t, singleAnswers, loop, 0)
-	cell := s.request[:len(s.request)-len("/1")]
-	if code, _ := s.state.Task(cell).Refusal(); code != Invalid {
+	part := s.request[:len(s.request)-len("/1")]
+	if code, _ := s.state.Task(part).Refusal(); code != Invalid {
 		t.Fatalf("the request of a member is refused with %v", code)
 	}
-	s.want(OK, s.ci, &Retry{ID: cell})
-	s.report(cell, Complete{Status: Success, Submits: []*Submit{methodCall(cell+"/2", "acct-2", "A.Tick", "")}})
+	s.want(OK, s.ci, &Retry{ID: part})
+	s.report(part, Complete{Status: Success, Submits: []*Submit{methodCall(part+"/2", "acct-2", "A.Tick", "")}})
 	c := Complete{Status: Success}
-	s.request = c.ask(cell+"/2/1", "acct-2", "acct-3").ID
-	s.report(cell+"/2", c)
+	s.request = c.ask(part+"/2/1", "acct-2", "acct-3").ID
+	s.report(part+"/2", c)
 	s.wantAttempts(s.request, declined, 1)
 	s.wantReply()
 }

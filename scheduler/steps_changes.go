@@ -10,7 +10,7 @@ import (
 )
 
 // A loop also depends on variables that it only reads. If a script changes its interest rate and
-// starts again, the loop has the result for the old rate. The scheduler does not know what a cell
+// starts again, the loop has the result for the old rate. The scheduler does not know what a part
 // reads, so from the level recordedSetups on, a mark lists all variables that other work has changed.
 // No rule depends on that list. The command of the loop shows it.
 

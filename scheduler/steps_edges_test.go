@@ -6,12 +6,12 @@ import (
 	"farm/internal/resources"
 )
 
-func TestStopWhileARoundWaitsForItsFirstCell(t *testing.T) {
+func TestStopWhileARoundWaitsForItsFirstPart(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(2, false))
 	s.do(s.logReport(s.state.Head("c0").ID))
 	s.do(s.logReport(s.state.Head("c1").ID))
-	taken := s.state.steps.open["l"].cellID(2, 0) // as by a task with a chosen ID
+	taken := s.state.steps.open["l"].partID(2, 0) // as by a task with a chosen ID
 	s.state.createTask(&Submit{ID: taken, Kind: Run}, nil, "")
 	s.do(s.logReport(s.state.Head("c2").ID))
 	if x := s.state.StepInfo("l", nil); x.Refusal == "" || x.Done != 1 {
@@ -26,15 +26,15 @@ func TestStopWhileARoundWaitsForItsFirstCell(t *testing.T) {
 func TestFailureWithholdsARunningTransaction(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(1, false))
-	cell := s.state.Head("c0").ID
-	report := s.logReport(cell, "c1", "c1")
+	part := s.state.Head("c0").ID
+	report := s.logReport(part, "c1", "c1")
 	report.Submits[1].Options = &TaskOptions{Sharing: importing(nil, []string{"c2"})}
 	s.do(report)
 	s.runRound()
-	s.end(cell+"/0", Blocked)
-	worker := s.state.Worker(s.wantState(cell+"/1", Running).Worker)
-	s.do(&Cancel{ID: cell + "/0"})
-	if x := s.wantState(cell+"/1", Queued); !x.isWithheld() || worker.Assigned() != 0 {
+	s.end(part+"/0", Blocked)
+	worker := s.state.Worker(s.wantState(part+"/1", Running).Worker)
+	s.do(&Cancel{ID: part + "/0"})
+	if x := s.wantState(part+"/1", Queued); !x.isWithheld() || worker.Assigned() != 0 {
 		t.Errorf("the transaction passes the failed message, or its worker keeps %d attempts", worker.Assigned())
 	}
 }
@@ -53,21 +53,21 @@ func TestLoopLendsNothingToASubtaskWithoutANamespace(t *testing.T) {
 	loop.Task.Options = &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 2}}}
 	s.do(&WorkerOffers{Worker: "w", Incarnation: 2, Offer: Offer{Amounts: resources.Amounts{CPUs: 8, Memory: 1 << 30}}})
 	s.do(loop)
-	cell := s.state.Head("c0").ID
-	s.do(s.logReport(cell, "", "c1"))
-	if x := s.state.Task(cell + "/0"); x.Requirements() != nil || x.Timeout != 0 {
+	part := s.state.Head("c0").ID
+	s.do(s.logReport(part, "", "c1"))
+	if x := s.state.Task(part + "/0"); x.Requirements() != nil || x.Timeout != 0 {
 		t.Errorf("the subtask requires %+v, and has the timeout %d", x.Requirements(), x.Timeout)
 	}
-	if x := s.state.Task(cell + "/1"); x.Requirements() == nil || x.Timeout != loop.Task.Timeout {
+	if x := s.state.Task(part + "/1"); x.Requirements() == nil || x.Timeout != loop.Task.Timeout {
 		t.Errorf("the message requires %+v, and has the timeout %d", x.Requirements(), x.Timeout)
 	}
 }
 
-func TestResumptionIgnoresTheHeirOfASuccessfulCellsID(t *testing.T) {
+func TestResumptionIgnoresTheHeirOfASuccessfulPartsID(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&OpenStep{ID: "a", Group: trio[:2]})
-	s.cell("a", 0)
-	s.cell("a", 1)
+	s.part("a", 0)
+	s.part("a", 1)
 	s.do(s.logReport("a-0"))
 	s.end("a-1", Permanent)
 	s.do(&PurgeTask{ID: "a-0"})
@@ -82,19 +82,19 @@ func TestPassedMessageOfALoopSendsLater(t *testing.T) {
 		s := newStepScene(t)
 		s.state.Step(&RaiseLevel{level})
 		s.do(loopOf(1, false))
-		cell := s.state.Head("c0").ID
-		s.do(s.logReport(cell, "c1", "c1"))
+		part := s.state.Head("c0").ID
+		s.do(s.logReport(part, "c1", "c1"))
 		s.do(s.logReport(s.state.Head("c1").ID))
 		s.do(s.logReport(s.state.Head("c2").ID))
-		s.end(cell+"/0", Blocked)
+		s.end(part+"/0", Blocked)
 		answer := func(id, text string) {
 			report := s.logReport(id, "c2")
 			report.Submits[0].Body = []byte(text)
 			s.do(report)
 		}
-		answer(cell+"/1", "second")
+		answer(part+"/1", "second")
 		s.reload()
-		answer(cell+"/0", "first")
+		answer(part+"/0", "first")
 		s.runHeads()
 		s.wantLog("c2", want)
 	}

@@ -11,7 +11,7 @@ import (
 type StepChange uint8
 
 const (
-	// SealStep ends the wait of a plain step for the cells that its client has not submitted.
+	// SealStep ends the wait of a plain step for the parts that its client has not submitted.
 	SealStep StepChange = iota + 1
 	// StopStep lets a loop begin no further round until the next OpenStep.
 	StopStep
@@ -20,7 +20,7 @@ const (
 	UndoStep
 	// RemoveStep forgets a loop that does not run, with its waiting and failed tasks.
 	RemoveStep
-	// InterruptStep records that the client of a plain step is about to cancel its cells. The next
+	// InterruptStep records that the client of a plain step is about to cancel its parts. The next
 	// OpenStep lets them run again. It needs the level restartedScripts.
 	InterruptStep
 	// SkipMessage lets a loop continue without a failed message, whose ID the command has. Unlike a
@@ -58,14 +58,14 @@ func (s *State) changeStep(c *ChangeStep) Result {
 		x.interrupted = !x.isLoop()
 	case StopStep:
 		x.stopping = true
-		if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first cell
+		if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first part
 			x.round, x.refusal, x.refused = x.done, "", false
 		}
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0
 		s.steps.abandonStretch(x, s.Clock)
-		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.namespaces.partsToRestore(x)) > 0
+		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.namespaces.membersToRestore(x)) > 0
 		if !x.isLoop() {
 			x.undoneBy = s.access.actor
 		}
@@ -73,10 +73,10 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	return Result{Code: OK}
 }
 
-// partsToRestore returns the positions of the existing namespaces that a step has changed.
-func (d *namespaceStore) partsToRestore(x *stepRecord) []int {
+// membersToRestore returns the positions of the existing namespaces that a step has changed.
+func (d *namespaceStore) membersToRestore(x *stepRecord) []int {
 	isRemoved := func(position int) bool { return !d.getOrEmpty(x.group[position]).Exists() }
-	return slices.DeleteFunc(x.positionsWith(partChanged), isRemoved)
+	return slices.DeleteFunc(x.positionsWith(memberChanged), isRemoved)
 }
 
 // stepChangeAllowed checks a command against its step, which can be nil.
@@ -115,8 +115,8 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 // undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
 // hasAside means that a message to it waits for a loop, and could run between the undo and the restore.
 func (s *State) undoAllowed(x *stepRecord, position int, hasAside bool) Result {
-	n, flags := s.namespaces.get(x.group[position]), x.parts[position]
-	if flags&partRemoved != 0 {
+	n, flags := s.namespaces.get(x.group[position]), x.members[position]
+	if flags&memberRemoved != 0 {
 		return refuse(Conflict, "the step has removed it with its history, so only a backup has its earlier content")
 	}
 	if n == nil {
@@ -127,19 +127,19 @@ func (s *State) undoAllowed(x *stepRecord, position int, hasAside bool) Result {
 	if hasLatecomers || slices.ContainsFunc(n.tasks, isOtherWork) {
 		return refuse(Conflict, "it has unfinished tasks: wait for them, or cancel them")
 	}
-	if !x.isLoop() && flags&cellSucceeded == 0 {
-		if t := s.Task(x.cellID(0, position)); t != nil && t.link() == nil {
+	if !x.isLoop() && flags&partSucceeded == 0 {
+		if t := s.Task(x.partID(0, position)); t != nil && t.link() == nil {
 			return refuse(Conflict, `task %s was submitted outside the step: use "farm ns restore"`, t.ID)
 		}
 	}
-	if flags&partChanged == 0 || !n.Exists() {
+	if flags&memberChanged == 0 || !n.Exists() {
 		return Result{Code: OK}
 	}
 	return s.namespaces.canUndo(n, x, s.Level)
 }
 
-func (x *stepRecord) hasChangedPart() bool {
-	return slices.ContainsFunc(x.parts, func(flags partFlags) bool { return flags&partChanged != 0 })
+func (x *stepRecord) hasChangedMember() bool {
+	return slices.ContainsFunc(x.members, func(flags memberFlags) bool { return flags&memberChanged != 0 })
 }
 
 // isEnding reports whether a later portion will remove a live task.
@@ -149,7 +149,7 @@ func (l *stepStore) isEnding(t *TaskRecord) bool {
 }
 
 // endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
-// failed tasks, because a retry would add a part of an undone step to the correct result.
+// failed tasks, because a retry would add some work of an undone step to the correct result.
 func (s *State) endTasksOf(x *stepRecord) {
 	for s.mayDo(stepping) {
 		if x.live > 0 {
@@ -165,7 +165,7 @@ func (s *State) endTasksOf(x *stepRecord) {
 		if len(failed) > 0 {
 			continue
 		}
-		if !x.undone && !s.retention.forgetCellsWithFiles(x, &s.entry, s.memory.portion(), s.moment()) {
+		if !x.undone && !s.retention.forgetPartsWithFiles(x, &s.entry, s.memory.portion(), s.moment()) {
 			return
 		}
 		x.ending, x.failed, x.resumeFrom = false, 0, 0
@@ -193,8 +193,8 @@ func (s *State) removeFailed(x *stepRecord, t *TaskRecord) {
 	if t.Source() == source.Request {
 		s.linkReply(s.tasks.byID[t.tie().reply], t)
 	}
-	x.tookBack = x.tookBack || !t.isCell()
-	if s.Level >= keptMessages && x.undone && !t.isCell() {
+	x.tookBack = x.tookBack || !t.isPart()
+	if s.Level >= keptMessages && x.undone && !t.isPart() {
 		x.removed++
 	}
 	s.retention.forgetFinished(t, s.moment())

@@ -44,7 +44,7 @@ type foothold struct {
 	idleSince int64 // of the first review at which the loop ran nothing, or 0
 
 	priority int32
-	each     resources.Amounts // what a cell asks for
+	each     resources.Amounts // what a part asks for
 	seats    []seat            // by the ID of their worker
 
 	mustLeave bool  // other work has its turn in a slot that the stretch needs
@@ -147,7 +147,7 @@ func (f *footholds) loaded() {
 	}
 }
 
-// settingsOf returns the settings of the queue of a loop's cells.
+// settingsOf returns the settings of the queue of a loop's parts.
 func (f *footholds) settingsOf(x *stepRecord) (s placement.Settings) {
 	if q := f.placement.Queue(x.task.Options.queue()); q != nil {
 		s = q.Settings()
@@ -184,14 +184,14 @@ func (f *footholds) followCommand(c Command, at moment) {
 	}
 }
 
-// isUnderWay reports whether a loop has seats, or could get some. The cells of its first round wait
+// isUnderWay reports whether a loop has seats, or could get some. The parts of its first round wait
 // like single tasks, so all of them must have started.
 func (f *footholds) isUnderWay(x *stepRecord) bool {
 	if len(x.foothold.seats) > 0 || x.stretch.isIn(sprinting) {
 		return true
 	}
 	used := f.placement.UsedBy(x.asTenant())
-	return used > 0 && (x.round > 1 || used >= x.cells)
+	return used > 0 && (x.round > 1 || used >= x.parts)
 }
 
 func (f *footholds) nextReview(x *stepRecord) int64 {

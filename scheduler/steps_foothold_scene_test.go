@@ -18,9 +18,9 @@ const returnAfter = 100 * millisecond
 type sharedFarm struct {
 	*scene
 	arrived, ends map[AttemptRef]int64
-	takes         map[string]int64 // the duration of the cells of a loop, or of the tasks of a job, by its ID
+	takes         map[string]int64 // the duration of the parts of a loop, or of the tasks of a job, by its ID
 	busy          map[string]int64 // the time for which these have had slots
-	hasRing       bool             // each cell sends a message to the next member
+	hasRing       bool             // each part sends a message to the next member
 	reloads       bool             // the state is loaded again after each entry
 	sick          string           // the worker on which each attempt fails
 	sprints       map[uint64]*playedSprint
@@ -63,7 +63,7 @@ type simulation struct {
 
 func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", position) }
 
-// openLoop begins a loop whose cells take 50 ms.
+// openLoop begins a loop whose parts take 50 ms.
 func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
 	c := &OpenStep{ID: id, Rounds: maxRounds, StoreEvery: x.every, Task: &Submit{Kind: Run, Body: []byte("x"), Priority: priority, Retries: x.retries, Options: x.options}}
 	state := Delta{Put: []Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
@@ -106,16 +106,16 @@ func workOf(t *TaskRecord) string {
 }
 
 func (f *sharedFarm) durationOf(t *TaskRecord) int64 {
-	if t.link() != nil && !f.runsCell(t) {
+	if t.link() != nil && !f.runsPart(t) {
 		return millisecond
 	}
 	return f.takes[workOf(t)]
 }
 
-// runsCell reports whether a task runs the code of a loop.
-func (f *sharedFarm) runsCell(t *TaskRecord) bool {
+// runsPart reports whether a task runs the code of a loop.
+func (f *sharedFarm) runsPart(t *TaskRecord) bool {
 	x := f.state.steps.of(t)
-	return t.isCell() && !f.state.DraftOf(t).Stores && !x.opensSprint(t) && !x.reportsSprint(t)
+	return t.isPart() && !f.state.DraftOf(t).Stores && !x.opensSprint(t) && !x.reportsSprint(t)
 }
 
 func refOf(t *TaskRecord) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
@@ -179,7 +179,7 @@ func (f *sharedFarm) success(t *TaskRecord) *Complete {
 	if n := f.state.namespaces.get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
-	if x := f.state.steps.of(t); f.hasRing && f.runsCell(t) {
+	if x := f.state.steps.of(t); f.hasRing && f.runsPart(t) {
 		next := x.group[(x.positions[t.Namespace]+1)%len(x.group)]
 		c.Submits = []*Submit{{ID: t.ID + "/0", Namespace: next, Kind: Run, Body: []byte("halo")}}
 	}

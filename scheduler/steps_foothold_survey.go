@@ -31,22 +31,22 @@ type division struct {
 	each    resources.Amounts
 	sites   []*site // by the ID of their worker
 	rivals  []placement.Rival
-	limit   int  // of the concurrency of the loop's cells, or 0
+	limit   int  // of the concurrency of the loop's parts, or 0
 	strayed bool // a member of the open stretch is on no site
 	runs    bool // a worker can be running a task of the loop
 }
 
-// probeOf returns a task that asks for the same workers as the first cell of a loop.
+// probeOf returns a task that asks for the same workers as the first part of a loop.
 func (f *footholds) probeOf(x *stepRecord) *TaskRecord {
-	cell := x.task.in(x.id, x.group[0])
-	o := cell.Options.clone()
-	o.Needs, o.deployment = x.withLevel(o.Needs), f.deployments.deploymentFor(cell)
+	part := x.task.in(x.id, x.group[0])
+	o := part.Options.clone()
+	o.Needs, o.deployment = x.withLevel(o.Needs), f.deployments.deploymentFor(part)
 	if a := o.attached(); a != nil && len(a.Program) == 1 {
 		o.Needs = append(slices.Clip(o.Needs), kinds.ArchCapability(a.Program[0].Arch))
 		slices.Sort(o.Needs)
 		o.Needs = slices.Compact(o.Needs)
 	}
-	return &TaskRecord{Kind: Run, Namespace: cell.Namespace, By: x.by, Options: o}
+	return &TaskRecord{Kind: Run, Namespace: part.Namespace, By: x.by, Options: o}
 }
 
 // survey finds the sites of a loop.
@@ -55,7 +55,7 @@ func (f *footholds) survey(x *stepRecord, at moment) *division {
 	d := &division{loop: x, each: probe.requirement().Amounts}
 	inQueue, inKey := s.Limits.Concurrency, s.KeyLimits.Concurrency
 	d.limit = int(min(cmp.Or(inQueue, inKey), cmp.Or(inKey, inQueue)))
-	if !probe.deployedPool().IsOrdinary() && probe.Requirements() == nil { // its cells have slots of their own
+	if !probe.deployedPool().IsOrdinary() && probe.Requirements() == nil { // its parts have slots of their own
 		return d
 	}
 	members, drafts := f.countMembers(x)
@@ -105,7 +105,7 @@ func (f *footholds) countMembers(x *stepRecord) (members, drafts map[*Worker]int
 	return members, drafts
 }
 
-// admitsGroup returns a function that reports whether the token of a worker applies to all cells of a loop.
+// admitsGroup returns a function that reports whether the token of a worker applies to all parts of a loop.
 func (f *footholds) admitsGroup(x *stepRecord, probe *TaskRecord) func(*Worker) bool {
 	known := map[*Token]bool{}
 	return func(w *Worker) bool {

@@ -79,7 +79,7 @@ func beginLoop(t *testing.T, x simulation) *sharedFarm {
 	return f
 }
 
-// wantRounds lets a second pass, and checks the rounds of the loop "l". Its cells take a twentieth of that.
+// wantRounds lets a second pass, and checks the rounds of the loop "l". Its parts take a twentieth of that.
 func (f *sharedFarm) wantRounds(want float64) {
 	f.t.Helper()
 	if rounds, _ := f.measure(second); rounds["l"] < want-1 || rounds["l"] > want+1 {
@@ -407,7 +407,7 @@ func TestLoopKeepsNoMoreThanItsQueueAllows(t *testing.T) {
 	f.wantRunning("map", 2)
 }
 
-// The cells are so short that the next one waits on the worker, behind the long task.
+// The parts are so short that the next one waits on the worker, behind the long task.
 func TestTaskInAdvanceDoesNotCountAsRunning(t *testing.T) {
 	f := newSharedFarm(t, keptSeats, 2)
 	f.openLoop("l", simulation{members: 2}, 0)
@@ -516,7 +516,7 @@ func TestMemberLeavesAHolderThatKeepsReturningIt(t *testing.T) {
 	f.wantLayout("011")
 }
 
-// The idle worker is no help to the loop's cell, so the series must let it have their slot.
+// The idle worker is no help to the loop's part, so the series must let it have their slot.
 func TestSeriesTakeTurnsIfTheOnlyFreeSlotIsKept(t *testing.T) {
 	f := newSharedFarm(t, keptSeats, 1, 1)
 	f.keepForOtherLoop()

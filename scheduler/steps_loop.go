@@ -7,15 +7,15 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// A loop begins a round when all cells and messages of the round before have succeeded. Nothing
-// grows with the rounds: each cell replaces the finished cell of its namespace, and messages are
+// A loop begins a round when all parts and messages of the round before have succeeded. Nothing
+// grows with the rounds: each part replaces the finished part of its namespace, and messages are
 // not kept (see storeFinished). Only the journal remembers earlier rounds (see journal.go).
 //
 // A loop stores no state of its own. The state follows from its counters, and loopState sums it up:
 //
 //	state            condition                      next event
 //	between rounds   round == done                  the next round begins at once
-//	creating cells   round > done, lacksCells       each log entry creates a portion of the cells
+//	creating parts   round > done, lacksParts       each log entry creates a portion of the parts
 //	in a round       round > done, live > 0         the waves of messages run one after the other
 //	failed           needsRepair, nothing can run   the user resumes, retries or removes the failures
 //	stopped          isStopped                      the user continues it, or it expires
@@ -29,7 +29,7 @@ import (
 func (x *stepRecord) hasSucceeded() bool { return x.agreed || x.done == x.rounds }
 func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round && x.failed == 0 }
 func (x *stepRecord) needsRepair() bool  { return x.failed > 0 || x.refused }
-func (x *stepRecord) lacksCells() bool   { return x.created < uint64(len(x.group)) }
+func (x *stepRecord) lacksParts() bool   { return x.created < uint64(len(x.group)) }
 
 // withholdStalled withholds the messages behind those that have just failed.
 func (s *State) withholdStalled(x *stepRecord) {
@@ -38,13 +38,13 @@ func (s *State) withholdStalled(x *stepRecord) {
 	}
 }
 
-// advanceLoop is the part of advanceStep for a loop.
+// advanceLoop does the work of advanceStep for a loop.
 func (s *State) advanceLoop(x *stepRecord) {
 	if !s.advanceStretch(x) {
 		return
 	}
 	s.withholdStalled(x)
-	isComplete := x.live == 0 && !x.lacksCells() && !x.needsRepair()
+	isComplete := x.live == 0 && !x.lacksParts() && !x.needsRepair()
 	if x.round > x.done && isComplete {
 		s.endRound(x)
 	}
@@ -58,8 +58,8 @@ func (s *State) advanceLoop(x *stepRecord) {
 		x.beginRound(s.moment())
 		s.considerSprint(x)
 	}
-	s.createCells(x)
-	if x.lacksCells() || x.needsRepair() {
+	s.createParts(x)
+	if x.lacksParts() || x.needsRepair() {
 		return
 	}
 	if x.inWave[x.wave] == 0 && x.live > 0 {
@@ -96,10 +96,10 @@ func (l *stepStore) storeRounds(x *stepRecord, done uint64, at moment) {
 	}
 }
 
-func (x *stepRecord) allHaveVoted() bool { return len(x.positionsWith(partVoted)) == len(x.group) }
+func (x *stepRecord) allHaveVoted() bool { return len(x.positionsWith(memberVoted)) == len(x.group) }
 
 // nextWave returns the wave that follows an empty one. Several can be empty: if a request expires
-// while the loop still withholds it, the only task left is its reply, two waves behind the cells.
+// while the loop still withholds it, the only task left is its reply, two waves behind the parts.
 // No further event would then come to advance the loop.
 func (x *stepRecord) nextWave(level uint64) uint64 {
 	if level < skippedWaves {
@@ -123,43 +123,43 @@ func (x *stepRecord) beginRound(at moment) {
 	x.resetRound()
 }
 
-// resetRound lets the present round begin with the creation of its cells.
+// resetRound lets the present round begin with the creation of its parts.
 func (x *stepRecord) resetRound() {
 	x.created, x.wave, x.resumed = 0, 0, 0
 	x.stretch.failedRound = 0
-	for i := range x.parts {
-		x.parts[i] &^= partVoted
+	for i := range x.members {
+		x.members[i] &^= memberVoted
 	}
 }
 
-// createCells creates a portion of the missing cells of a round.
-func (s *State) createCells(x *stepRecord) {
-	for x.lacksCells() && !x.refused && s.mayDo(stepping) {
+// createParts creates a portion of the missing parts of a round.
+func (s *State) createParts(x *stepRecord) {
+	for x.lacksParts() && !x.refused && s.mayDo(stepping) {
 		position := int(x.created)
-		cell, r := s.cellOf(x, position)
-		// Full memory holds up only the first cell of a round. A round that has begun must end,
+		part, r := s.partOf(x, position)
+		// Full memory holds up only the first part of a round. A round that has begun must end,
 		// because only its end frees the memory of its messages.
 		beginsRound := r.Code == OK && position == 0 && !x.stretch.isIn(reportingSprint)
-		if beginsRound && s.memoryIsFull() && s.addsToBacklog(cell) {
+		if beginsRound && s.memoryIsFull() && s.addsToBacklog(part) {
 			r = s.lackOfMemory(x.by)
 		}
-		if !s.steps.mayCreateCell(x, r, s.Clock) {
+		if !s.steps.mayCreatePart(x, r, s.Clock) {
 			return
 		}
-		// The cells of the last stored round stay during a stretch. If the stretch is lost, their
+		// The parts of the last stored round stay during a stretch. If the stretch is lost, their
 		// results are the newest again.
 		followsStoredRound := x.stretch.isOpen() && x.round-1 <= x.done
 		if !followsStoredRound {
-			s.retention.forgetCell(x, x.round-1, position, s.moment())
+			s.retention.forgetPart(x, x.round-1, position, s.moment())
 		}
-		s.createCell(x, cell)
+		s.createPart(x, part)
 		x.created++
 	}
 }
 
-// mayCreateCell records the result of checking a cell, and reports whether it is OK. A stretch cannot
+// mayCreatePart records the result of checking a part, and reports whether it is OK. A stretch cannot
 // wait for a repair, so a lasting refusal drops it. The loop then fails in an ordinary round.
-func (l *stepStore) mayCreateCell(x *stepRecord, r Result, now int64) bool {
+func (l *stepStore) mayCreatePart(x *stepRecord, r Result, now int64) bool {
 	x.refusal = r.Detail
 	if r.Code == OK {
 		return true
@@ -171,41 +171,41 @@ func (l *stepStore) mayCreateCell(x *stepRecord, r Result, now int64) bool {
 	return false
 }
 
-// forgetCell removes the finished cell of a round, unless something still needs it.
-func (r *retentionStore) forgetCell(x *stepRecord, round uint64, position int, at moment) {
-	t := r.task(x.cellID(round, position))
+// forgetPart removes the finished part of a round, unless something still needs it.
+func (r *retentionStore) forgetPart(x *stepRecord, round uint64, position int, at moment) {
+	t := r.task(x.partID(round, position))
 	if t != nil && !t.stallsLoop() && !r.needed(t.ID, at) {
 		r.forgetFinished(t, at)
 	}
 }
 
-// createCell creates a cell, and charges it to the portion of this log entry. It charges the code
-// separately, because each cell stores a copy, and the footprint of a task leaves out large code.
-func (s *State) createCell(x *stepRecord, cell *Submit) {
-	s.entry.spend(stepping, s.createTask(cell, nil, x.by))
-	s.entry.spent[stepping] += uint64(len(cell.Body))
+// createPart creates a part, and charges it to the portion of this log entry. It charges the code
+// separately, because each part stores a copy, and the footprint of a task leaves out large code.
+func (s *State) createPart(x *stepRecord, part *Submit) {
+	s.entry.spend(stepping, s.createTask(part, nil, x.by))
+	s.entry.spent[stepping] += uint64(len(part.Body))
 }
 
-// cellOf returns the submission of a cell in the current round, and checks it like a client's.
-func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
-	c := x.task.in(x.id, x.group[position]) // the checks would refuse the cell's own ID, so it comes later
+// partOf returns the submission of a part in the current round, and checks it like a client's.
+func (s *State) partOf(x *stepRecord, position int) (*Submit, Result) {
+	c := x.task.in(x.id, x.group[position]) // the checks would refuse the part's own ID, so it comes later
 	c.Options = c.Options.clone()
 	c.Options.Needs = x.withLevel(c.Options.Needs)
 	s.SetDetached(c)
 	r := s.deployments.ownCodeAllowed(c)
 	c = s.withProgram(c, nil)
 	r = firstRefusal(r, s.submitAllowed(c, nil, nil))
-	c.ID = x.newCellID(position)
+	c.ID = x.newPartID(position)
 	r = firstRefusal(s.permitsWork(x.by, c), r)
 	c.Step = x.id
 	c.Options.Keep = cmp.Or(c.Options.Keep, Retention) // on that shelf it displaces no other task
-	if t := s.Task(c.ID); t != nil && !t.isCell() {
+	if t := s.Task(c.ID); t != nil && !t.isPart() {
 		r = refuse(Conflict, "another task has the ID %s", c.ID)
 	}
 	return c, r
 }
 
-// lendOptions gives a message of a loop the timeout, the retries and the resources of the cells, unless
+// lendOptions gives a message of a loop the timeout, the retries and the resources of the parts, unless
 // it has its own.
 func (x *stepRecord) lendOptions(t *TaskRecord, level uint64) {
 	if t.Namespace == "" {
@@ -244,6 +244,6 @@ func (l *stepStore) countVote(t *TaskRecord, c *Complete) {
 		return
 	}
 	if position, inGroup := x.positions[t.Namespace]; inGroup {
-		x.parts[position] |= partVoted
+		x.members[position] |= memberVoted
 	}
 }

@@ -31,14 +31,14 @@ func TestLaterStepHidesNoReset(t *testing.T) {
 	for _, fails := range []bool{false, true} {
 		s := newStepScene(t)
 		s.do(loopOf(3, false))
-		cells := s.heads()
-		s.do(s.logReport(cells[0].ID))
-		s.do(s.logReport(cells[2].ID))
+		parts := s.heads()
+		s.do(s.logReport(parts[0].ID))
+		s.do(s.logReport(parts[2].ID))
 		s.setLog("again", "c0")
 		s.do(&OpenStep{ID: "a", Group: trio[:1]})
-		s.cell("a", 0)
+		s.part("a", 0)
 		if fails {
-			s.end(cells[1].ID, Permanent)
+			s.end(parts[1].ID, Permanent)
 			s.runHeads()
 			s.do(loopOf(3, true))
 		}

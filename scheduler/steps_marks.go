@@ -90,14 +90,14 @@ func markOf(marks []*loopMark, x *stepRecord) *loopMark {
 
 // withMark adds the mark of a loop to the marks of a namespace in its group.
 func withMark(marks []*loopMark, x *stepRecord, position int) []*loopMark {
-	hasChangedIt := x.parts[position]&partChanged != 0 // before this level, or under a mark that maxMarks has pushed out
+	hasChangedIt := x.members[position]&memberChanged != 0 // before this level, or under a mark that maxMarks has pushed out
 	marks = append(marks, &loopMark{id: x.id, serial: x.serial, opened: x.opened(), isPartial: hasChangedIt})
 	return marks[max(len(marks)-maxMarks, 0):]
 }
 
-// markForCell marks a namespace in the first round. A namespace that the loop never changes needs
+// markForPart marks a namespace in the first round. A namespace that the loop never changes needs
 // the mark too, or its setup would expire.
-func (l *stepStore) markForCell(x *stepRecord, position int, level uint64) {
+func (l *stepStore) markForPart(x *stepRecord, position int, level uint64) {
 	if level < restartedScripts || x.round != 1 {
 		return
 	}

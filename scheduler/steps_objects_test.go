@@ -8,7 +8,7 @@ import (
 	"farm/internal/work/source"
 )
 
-// newBankWithLoop begins the loop l of one round in acct-1, and returns the ID of its cell too.
+// newBankWithLoop begins the loop l of one round in acct-1, and returns the ID of its part too.
 func newBankWithLoop(t *testing.T) (*bank, string) {
 	s := newBank(t)
 	s.want(OK, "", &RaiseLevel{recordedSteps})
@@ -19,22 +19,22 @@ func newBankWithLoop(t *testing.T) (*bank, string) {
 }
 
 // closeWithOpenMessages lets acct-1 remove itself while a reply and a message to itself are due.
-func (s *bank) closeWithOpenMessages(cell string) {
+func (s *bank) closeWithOpenMessages(part string) {
 	c := Complete{Status: Success}
-	c.ask(cell+"/1", "acct-1", "acct-2")
-	c.Submits = append(c.Submits, methodCall(cell+"/2", "acct-1", "A.Tick", ""), methodCall(cell+"/3", "acct-1", "A.Tick", ""))
-	s.report(cell, c)
-	s.report(cell+"/1", Complete{Status: Success})
-	s.report(cell+"/2", Complete{Status: Success, Removes: true})
+	c.ask(part+"/1", "acct-1", "acct-2")
+	c.Submits = append(c.Submits, methodCall(part+"/2", "acct-1", "A.Tick", ""), methodCall(part+"/3", "acct-1", "A.Tick", ""))
+	s.report(part, c)
+	s.report(part+"/1", Complete{Status: Success})
+	s.report(part+"/2", Complete{Status: Success, Removes: true})
 }
 
 func TestObjectThatRemovesItselfFailsNoLoop(t *testing.T) {
-	s, cell := newBankWithLoop(t)
-	s.closeWithOpenMessages(cell)
+	s, part := newBankWithLoop(t)
+	s.closeWithOpenMessages(part)
 	if x := s.state.StepInfo("l", nil); x.State != Succeeded {
 		t.Errorf("the loop is %v, with %d failures", x.State, x.Failures)
 	}
-	s.want(OK, "", &Retry{ID: cell + "/3"})
+	s.want(OK, "", &Retry{ID: part + "/3"})
 	if x := s.state.StepInfo("l", nil); x.Failures != 0 || x.Messages != 0 {
 		t.Errorf("after a retry, the loop has %d failures and %d messages", x.Failures, x.Messages)
 	}
@@ -53,24 +53,24 @@ func TestObjectThatRemovesItselfFailsNoMessage(t *testing.T) {
 }
 
 func TestFailedCallOfALoopIsUnheard(t *testing.T) {
-	s, cell := newBankWithLoop(t)
-	s.report(cell, Complete{Status: Permanent, Cause: declined})
-	if got := s.state.Task(cell).Hearing(); got != source.Unheard {
+	s, part := newBankWithLoop(t)
+	s.report(part, Complete{Status: Permanent, Cause: declined})
+	if got := s.state.Task(part).Hearing(); got != source.Unheard {
 		t.Errorf("the failure is %v", got)
 	}
 }
 
 func TestLoopContinuesWithoutTheReplyOfARemovedObject(t *testing.T) {
 	for _, repair := range []string{"resume", "remove"} {
-		s, cell := newBankWithLoop(t)
+		s, part := newBankWithLoop(t)
 		c := Complete{Status: Success}
-		c.ask(cell+"/1", "acct-1", "acct-2")
-		c.Submits = append(c.Submits, methodCall(cell+"/2", "acct-3", "A.Tick", ""))
-		s.report(cell, c)
-		reply := s.state.Task(cell + "/1").tie().reply
-		s.report(cell+"/1", Complete{Status: Success})
+		c.ask(part+"/1", "acct-1", "acct-2")
+		c.Submits = append(c.Submits, methodCall(part+"/2", "acct-3", "A.Tick", ""))
+		s.report(part, c)
+		reply := s.state.Task(part + "/1").tie().reply
+		s.report(part+"/1", Complete{Status: Success})
 		s.want(OK, "", &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
-		s.report(cell+"/2", Complete{Status: Success})
+		s.report(part+"/2", Complete{Status: Success})
 		if got := s.state.StepInfo("l", nil).State; got != Failed {
 			t.Fatalf("after the removal of the object, the loop is %v", got)
 		}
@@ -111,13 +111,13 @@ func TestOwnRemovalIsTheWorkOfItsLoop(t *testing.T) {
 }
 
 func TestOwnRemovalInPortionsFailsNoLoop(t *testing.T) {
-	s, cell := newBankWithLoop(t)
+	s, part := newBankWithLoop(t)
 	s.want(OK, "", &SetMemory{Bytes: 32 << 10 * portionPart, Node: "n"})
 	c := Complete{Status: Success, Removes: true}
 	for i := range 100 {
-		c.Submits = append(c.Submits, methodCall(fmt.Sprint(cell, "/", i), "acct-1", "A.Tick", ""))
+		c.Submits = append(c.Submits, methodCall(fmt.Sprint(part, "/", i), "acct-1", "A.Tick", ""))
 	}
-	s.report(cell, c)
+	s.report(part, c)
 	for range 20 {
 		s.state.Advance(s.state.Clock + 1)
 		s.want(OK, "", &Tick{})
@@ -130,7 +130,7 @@ func TestOwnRemovalInPortionsFailsNoLoop(t *testing.T) {
 // A loop gives a reply further needs. A restarted replica must count its turns in the same share.
 func TestTurnsOfALoopsReplyAfterARestart(t *testing.T) {
 	for _, risesLate := range []bool{false, true} {
-		s, cell := newBankWithLoop(t)
+		s, part := newBankWithLoop(t)
 		if !risesLate {
 			s.want(OK, "", &RaiseLevel{revisedShares})
 		}
@@ -144,11 +144,11 @@ func TestTurnsOfALoopsReplyAfterARestart(t *testing.T) {
 			}
 		}
 		var c Complete
-		c.ask(cell+"/1", "acct-1", "acct-2")
-		c.ask(cell+"/2", "acct-1", "acct-2")
-		succeed(s.state, cell, c)
-		succeed(s.state, cell+"/1", Complete{})
-		succeed(s.state, cell+"/2", Complete{})
+		c.ask(part+"/1", "acct-1", "acct-2")
+		c.ask(part+"/2", "acct-1", "acct-2")
+		succeed(s.state, part, c)
+		succeed(s.state, part+"/1", Complete{})
+		succeed(s.state, part+"/2", Complete{})
 		s.state.Step(&RaiseLevel{revisedShares})
 
 		restarted := s.state.twin()

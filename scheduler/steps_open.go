@@ -10,15 +10,15 @@ import (
 
 // OpenStep begins a step, or continues the step with the same ID. It needs feature level 9.
 //
-// If tasks without a step have the IDs of the cells, an earlier client or level has begun the step.
+// If tasks without a step have the IDs of the parts, an earlier client or level has begun the step.
 // The code is then Duplicate, and the step gets no record.
 type OpenStep struct {
 	ID      string
 	Group   []string
 	Watched bool   // the client waits for the messages of a plain step
-	Resume  bool   // failed cells run again
+	Resume  bool   // failed parts run again
 	Rounds  uint64 // 0 for a plain step
-	// Task is the cell of a loop, without ID and namespace. With Resume, the failed messages run again
+	// Task is the part of a loop, without ID and namespace. With Resume, the failed messages run again
 	// with its program and options. A plain step has it only for that purpose.
 	Task *Submit
 	// StoreEvery is the time in nanoseconds after which a loop stores its variables. With 0, each task
@@ -113,14 +113,14 @@ func (c *Submit) suitsLoop() bool {
 	return !hasTimes && len(o.After) == 0 && o.Unique == nil && o.Fingerprint == nil
 }
 
-// hasLeftNothing reports whether all cells of a plain step have expired or were removed. Its ID is
+// hasLeftNothing reports whether all parts of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
 func (x *stepRecord) hasLeftNothing(tasks taskTable) bool {
 	if x.isLoop() || x.isUndoneForGood() || x.live > 0 || x.holds {
 		return false
 	}
 	for i := range x.group {
-		if tasks.find(x.cellID(0, i)) != nil {
+		if tasks.find(x.partID(0, i)) != nil {
 			return false
 		}
 	}
@@ -129,7 +129,7 @@ func (x *stepRecord) hasLeftNothing(tasks taskTable) bool {
 
 // beginStep creates a step. It replaces old, unless that is nil.
 func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
-	x := &stepRecord{id: c.ID, group: c.Group, parts: make([]partFlags, len(c.Group))}
+	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
 	x.by, x.began, x.rounds = s.access.actor, s.Clock, c.Rounds
 	x.stretch.every = c.StoreEvery
 	if r := firstRefusal(s.claimIDs(c, x), s.steps.spaceForStep(x)); r.Code != OK {
@@ -169,11 +169,11 @@ func (l *stepStore) spaceForStep(x *stepRecord) Result {
 	return Result{Code: OK}
 }
 
-// claimIDs chooses the IDs of a new step's cells, and checks that they are free.
+// claimIDs chooses the IDs of a new step's parts, and checks that they are free.
 //
 // A command for one namespace submits a single task unless it waits for messages. Both forms must
-// find the same task, so the cell then has the ID of the step. But "round1-2" can be both a step
-// and a cell of the step "round1", and such a cell is never adopted.
+// find the same task, so the part then has the ID of the step. But "round1-2" can be both a step
+// and a part of the step "round1", and such a part is never adopted.
 func (s *State) claimIDs(c *OpenStep, x *stepRecord) Result {
 	namesake := s.retention.holderOf(c.ID, s.Level)
 	mayBeSingle := (c.Watched || c.Resume) && !group.IsGeneratedStep(c.ID)
@@ -188,7 +188,7 @@ func (s *State) claimIDs(c *OpenStep, x *stepRecord) Result {
 		return Result{Code: Duplicate}
 	}
 	for i := range x.group {
-		id := x.cellID(0, i)
+		id := x.partID(0, i)
 		switch t := s.retention.holderOf(id, s.Level); {
 		case s.steps.hasOpenLoop(id):
 			return takenByLoop(id)
@@ -268,13 +268,13 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	return Result{Code: OK}
 }
 
-// stepTaskAllowed checks the task of the command as a cell of the first namespace.
+// stepTaskAllowed checks the task of the command as a part of the first namespace.
 func (s *State) stepTaskAllowed(c *OpenStep) Result {
 	if c.Task == nil {
 		return Result{Code: OK}
 	}
-	cell := c.Task.asStepTask().in(c.ID, c.Group[0])
-	return firstRefusal(s.deployments.ownCodeAllowed(cell), s.submitAllowed(cell, nil, nil))
+	part := c.Task.asStepTask().in(c.ID, c.Group[0])
+	return firstRefusal(s.deployments.ownCodeAllowed(part), s.submitAllowed(part, nil, nil))
 }
 
 // in returns a copy of a submission with an ID and a namespace.
@@ -322,7 +322,7 @@ func (s *State) coversStep(t *Token, id string) Result {
 }
 
 // coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own step
-// can have messages beyond its patterns: a colleague's cell or a deployed method can send them.
+// can have messages beyond its patterns: a colleague's part or a deployed method can send them.
 // The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
 func (s *State) coversChangeStep(t *Token, c *ChangeStep) Result {
 	if c.Change == SkipMessage && s.Level >= skippedMessages {
@@ -370,7 +370,7 @@ func (t *Token) coversTasks(list []*TaskRecord) bool {
 	return !slices.ContainsFunc(list, func(task *TaskRecord) bool { return t.CoversTask(task).Code != OK })
 }
 
-// seesStep reports whether a token applies to all cells of a step. nil sees all steps.
+// seesStep reports whether a token applies to all parts of a step. nil sees all steps.
 func (t *Token) seesStep(x *stepRecord) bool {
 	if t == nil || t.Unrestricted() {
 		return true

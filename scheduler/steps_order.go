@@ -7,15 +7,15 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// A cell must not see the messages of its own step. In a stencil, c0 computes and sends its new
+// A part must not see the messages of its own step. In a stencil, c0 computes and sends its new
 // value to c1. If that arrived first, c1 would mix the values of two iterations. So a step withholds
 // messages, which then wait outside all lines, like tasks with an open dependency.
 //
-// A plain step withholds a message until the receiver's cell is ahead of it in the line, or has
-// ended. A cell that is blocked admits messages too, because it may be waiting for them.
+// A plain step withholds a message until the receiver's part is ahead of it in the line, or has
+// ended. A part that is blocked admits messages too, because it may be waiting for them.
 //
 // A loop must give the same result however it is interrupted, and a sum of floats depends on its
-// order. So a round runs in waves: first all cells, then their messages, then the messages of those.
+// order. So a round runs in waves: first all parts, then their messages, then the messages of those.
 // A wave enters the lines by the position of the senders, and then in the order of sending. After a
 // failure, the loop admits nothing, and withholds the later messages of that receiver again.
 //
@@ -81,10 +81,10 @@ func (s *State) withholds(t *TaskRecord) bool {
 	if x == nil {
 		return false
 	}
-	mustWait := !t.isCell()
+	mustWait := !t.isPart()
 	if mustWait && !x.isLoop() {
 		position, inGroup := x.positions[t.Namespace]
-		mustWait = inGroup && (x.held[position] != nil || !s.cellAdmits(x, position))
+		mustWait = inGroup && (x.held[position] != nil || !s.partAdmits(x, position))
 	}
 	if mustWait {
 		s.withhold(x, t)
@@ -144,7 +144,7 @@ func (f *latecomers) closeGate(name string, x *stepRecord) {
 
 // admit queues a withheld message behind all other tasks, or makes it a latecomer. In a plain step,
 // its place is then its Order. That differs from stepLink.sent after a retry or a dependency, and
-// only the Order puts it behind the cells of all messages that it must follow. A loop admits its
+// only the Order puts it behind the parts of all messages that it must follow. A loop admits its
 // messages in their order, so each gets the last place.
 func (s *State) admit(t *TaskRecord) {
 	s.entry.spend(stepping, t)
@@ -166,7 +166,7 @@ func (s *State) admit(t *TaskRecord) {
 func (s *State) endWithholding(t *TaskRecord) {
 	s.stopWaiting(t)
 	s.renew(t)
-	if k := t.link(); k != nil && !t.isCell() {
+	if k := t.link(); k != nil && !t.isPart() {
 		k.rank = cmp.Or(k.rank, t.Order)
 	}
 	if x := t.Options.sending; x != nil {
@@ -176,26 +176,26 @@ func (s *State) endWithholding(t *TaskRecord) {
 	s.enqueue(t)
 }
 
-// cellAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
-func (s *State) cellAdmits(x *stepRecord, position int) bool {
-	cell := s.tasks.byID[x.cellID(0, position)]
-	if s.steps.of(cell) != x {
-		return x.sealed || x.parts[position]&cellExpected == 0
+// partAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
+func (s *State) partAdmits(x *stepRecord, position int) bool {
+	part := s.tasks.byID[x.partID(0, position)]
+	if s.steps.of(part) != x {
+		return x.sealed || x.members[position]&partExpected == 0
 	}
-	n := s.namespaces.get(cell.Home()) // nil for a transaction, which can leave its lines
-	return cell.Blocked() || (n != nil && n.has(cell))
+	n := s.namespaces.get(part.Home()) // nil for a transaction, which can leave its lines
+	return part.Blocked() || (n != nil && n.has(part))
 }
 
-// admitBehindCells admits a portion of the messages of a plain step.
-func (s *State) admitBehindCells(x *stepRecord) {
+// admitBehindParts admits a portion of the messages of a plain step.
+func (s *State) admitBehindParts(x *stepRecord) {
 	for _, position := range x.gates {
-		for x.held[position] != nil && s.mayDo(stepping) && s.cellAdmits(x, position) {
+		for x.held[position] != nil && s.mayDo(stepping) && s.partAdmits(x, position) {
 			s.admit(x.firstHeld(position))
 		}
 	}
 }
 
-// seal ends the wait for cells that the client has not submitted.
+// seal ends the wait for parts that the client has not submitted.
 func (x *stepRecord) seal() {
 	x.sealed = true
 	x.checkAllGates()
@@ -208,14 +208,14 @@ func (x *stepRecord) checkAllGates() {
 	slices.Sort(x.gates)
 }
 
-// maxUrgentCells is the number of live cells up to which a step with withheld messages can add
-// cells to a full account of memory.
-const maxUrgentCells = 64
+// maxUrgentParts is the number of live parts up to which a step with withheld messages can add
+// parts to a full account of memory.
+const maxUrgentParts = 64
 
-// needsCell reports whether only further cells can free the memory that a step's messages take.
-func (l *stepStore) needsCell(id string) bool {
+// needsPart reports whether only further parts can free the memory that a step's messages take.
+func (l *stepStore) needsPart(id string) bool {
 	x := l.open[id]
-	return x != nil && len(x.held) > 0 && x.cells < maxUrgentCells
+	return x != nil && len(x.held) > 0 && x.parts < maxUrgentParts
 }
 
 // admitWave admits a portion of the messages in the current wave of a loop.
@@ -234,7 +234,7 @@ func (s *State) admitWave(x *stepRecord) {
 
 // withholdAgain takes the messages of a loop out of the line of a namespace, because an earlier one has failed.
 func (s *State) withholdAgain(x *stepRecord, name string) {
-	isOther := func(t *TaskRecord) bool { return s.steps.of(t) != x || t.isCell() || t.Namespace != name }
+	isOther := func(t *TaskRecord) bool { return s.steps.of(t) != x || t.isPart() || t.Namespace != name }
 	for _, t := range slices.DeleteFunc(slices.Clone(s.latecomers.byLine[name]), isOther) {
 		s.entry.spend(stepping, t)
 		s.latecomers.remove(t)

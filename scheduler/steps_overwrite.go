@@ -206,7 +206,7 @@ type overwrite struct {
 func (l *stepStore) findReset(x *stepRecord, namespaces *namespaceStore) (found *overwrite) {
 	for position, name := range x.group {
 		m := markOf(l.marksIn(name), x)
-		if m == nil && x.parts[position]&partChanged == 0 {
+		if m == nil && x.members[position]&memberChanged == 0 {
 			continue
 		}
 		if m == nil || m.isPartial {

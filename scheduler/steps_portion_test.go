@@ -14,7 +14,7 @@ func (s *scene) smallPortion() int {
 	return bytes
 }
 
-func TestLongCodeOfCellsComesInPortions(t *testing.T) {
+func TestLongCodeOfPartsComesInPortions(t *testing.T) {
 	s := newStepScene(t)
 	code := make([]byte, s.smallPortion())
 	for _, resume := range []bool{false, true} {
@@ -23,24 +23,24 @@ func TestLongCodeOfCellsComesInPortions(t *testing.T) {
 		s.do(c)
 		for entry := 1; entry <= len(trio); entry++ {
 			if got := s.state.StepInfo("l", nil).Cells; got != entry {
-				t.Fatalf("with resume = %v, %d entries create %d cells", resume, entry, got)
+				t.Fatalf("with resume = %v, %d entries create %d parts", resume, entry, got)
 			}
 			s.wait(1)
 		}
-		for _, cell := range s.heads() {
-			s.end(cell.ID, Permanent)
+		for _, part := range s.heads() {
+			s.end(part.ID, Permanent)
 		}
 	}
 }
 
-// A message changes a few bytes, but the trail then writes all that the cell has replaced.
+// A message changes a few bytes, but the trail then writes all that the part has replaced.
 func TestSavedItemsComeInPortions(t *testing.T) {
 	s := newStepScene(t)
 	large := logDelta(strings.Repeat("x", s.smallPortion()))
 	s.do(&OpenStep{ID: "a", Group: trio})
 	for position, name := range trio {
 		s.do(&Submit{ID: name, Namespace: name, Kind: Patch, Body: large.Encode()})
-		s.cell("a", position)
+		s.part("a", position)
 		s.do(s.logReport(s.state.Head(name).ID, name))
 		s.wait(1)
 	}
@@ -62,16 +62,16 @@ func TestStepsWakeInPortions(t *testing.T) {
 		s.do(&OpenStep{ID: fmt.Sprint("idle", i), Group: trio})
 	}
 	s.do(&OpenStep{ID: "a", Group: trio})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
 	s.wait(clientPatience)
 	if open := len(s.state.steps.open); open < 2*perEntry {
 		t.Fatalf("one entry leaves only %d steps open", open)
 	}
-	s.cell("a", 1) // admits a portion of the messages
+	s.part("a", 1) // admits a portion of the messages
 	s.reload()
 	s.wait(1)
-	s.cell("a", 2) // an event at another gate, before the step has its turn to wake
+	s.part("a", 2) // an event at another gate, before the step has its turn to wake
 	for range 20 {
 		s.wait(1)
 		s.runHeads()

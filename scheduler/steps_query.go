@@ -9,9 +9,9 @@ import (
 type StepInfo struct {
 	ID            string
 	Group         []string
-	Task          *Submit // the cell of a loop
+	Task          *Submit // the part of a loop
 	Began, Active int64   // log times
-	Cells         int     // live ones, like Messages
+	Cells         int     // live parts; Messages counts the live messages
 	Messages      int
 	Undone        bool   // its ID cannot run again
 	Removed, Kept uint64 // waiting and failed messages that an undo has removed, or has kept
@@ -21,7 +21,7 @@ type StepInfo struct {
 	Rounds, Done     uint64
 	Stopping, Agreed bool
 	Failures         uint64 // failed and cancelled tasks
-	Refusal          string // the reason why its next cell cannot be created, or empty
+	Refusal          string // the reason why its next part cannot be created, or empty
 	Blocked          string // the reason why its round cannot end although nothing has failed, or empty
 	StretchInfo
 }
@@ -29,9 +29,9 @@ type StepInfo struct {
 // StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the group.
 type StepDetails struct {
 	StepInfo
-	CellIDs   []string      // in a loop, of the newest round
-	Succeeded []int         // the cell of a plain step has succeeded
-	Overtaken []int         // a message has succeeded before the cell
+	CellIDs   []string      // of the parts; in a loop, of the newest round
+	Succeeded []int         // the part of a plain step has succeeded
+	Overtaken []int         // a message has succeeded before the part
 	Changed   []int         // an undo must restore the namespace
 	Reset     []int         // it was set, restored or removed after the step had changed it; in a loop, see Overwrites
 	Obstacles []string      // by position: the reason against an undo, or empty
@@ -59,7 +59,7 @@ func (s *State) StepInfo(id string, token *Token) *StepInfo {
 
 func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
-		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
+		Cells: x.parts, Messages: x.live - x.parts, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
 		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.steps.describeWaveBlock(x, s.blocked.byNamespace), s.describeStandstill(x)),
 		StretchInfo: x.describeStretches()}
@@ -79,7 +79,7 @@ func (s *State) loopState(x *stepRecord) TaskState {
 		return Cancelled
 	case x.stretch.phase != closed:
 		return Running
-	case !x.needsRepair() || x.resumeFrom != 0, x.lacksCells() && x.refusal == "":
+	case !x.needsRepair() || x.resumeFrom != 0, x.lacksParts() && x.refusal == "":
 		return Running
 	}
 	canRun := func(e liveEntry) bool {
@@ -98,11 +98,11 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	if x == nil || !token.seesStep(x) {
 		return nil
 	}
-	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
-	v.Changed = s.namespaces.partsToRestore(x)
+	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(partSucceeded), Overtaken: x.positionsWith(partOvertaken)}
+	v.Changed = s.namespaces.membersToRestore(x)
 	aside := s.latecomers.receiversAside()
 	for i, name := range x.group {
-		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
+		v.CellIDs = append(v.CellIDs, x.partID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
 	}
 	v.Reset, v.Overwrites = s.steps.describeOverwrites(x, &s.namespaces)
@@ -115,7 +115,7 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		v.Failed = s.tasks.failedInStep(x, 0, 1)
 	}
 	for _, t := range v.Failed {
-		if t.isCell() && s.steps.isSpoilt(t) { // its round was dropped, but clients must know it as a cell
+		if t.isPart() && s.steps.isSpoilt(t) { // its round was dropped, but clients must know it as a part
 			v.CellIDs[x.positions[t.Namespace]] = t.ID
 		}
 	}
@@ -132,16 +132,16 @@ func (s *State) Loops(token *Token) (list []*StepInfo) {
 	return list
 }
 
-// StepsIn reports whether a namespace has a live cell of a plain step, and returns the loops
+// StepsIn reports whether a namespace has a live part of a plain step, and returns the loops
 // with this namespace that are in the middle of a round.
-func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
+func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
 	for _, x := range s.steps.loops {
 		isUnfinished := x.round > x.done || x.failed > 0 // a failure in a stretch has dropped its round
 		if _, inGroup := x.positions[namespace]; inGroup && isUnfinished && !x.undone {
 			loops = append(loops, x.id)
 		}
 	}
-	return s.steps.cellsIn[namespace] > 0, loops
+	return s.steps.partsIn[namespace] > 0, loops
 }
 
 // LoopWithoutStretches returns the ID and the round of a task's loop, if that loop stores after each

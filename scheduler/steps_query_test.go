@@ -14,9 +14,9 @@ func TestOnlyLoopsThatCouldHaveStretchesAreMeasured(t *testing.T) {
 	} {
 		s := newSceneOfLevel(t, x.level)
 		s.do(x.loop)
-		cell := s.state.StepDetails("l", nil).CellIDs[0]
-		if got, _ := s.state.LoopWithoutStretches(cell); got != x.want || s.state.Task(cell) == nil {
-			t.Errorf("%s: the cell %s is measured for the loop %q, want %q", name, cell, got, x.want)
+		part := s.state.StepDetails("l", nil).CellIDs[0]
+		if got, _ := s.state.LoopWithoutStretches(part); got != x.want || s.state.Task(part) == nil {
+			t.Errorf("%s: the part %s is measured for the loop %q, want %q", name, part, got, x.want)
 		}
 	}
 }

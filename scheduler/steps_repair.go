@@ -9,7 +9,7 @@ import (
 
 // The user repairs a failed loop with a cell or a set, for example by declaring a corrected function.
 // As other work, that would end the loop's place on the trail. From the level undoneRepairs on, it
-// counts as a part of the loop instead, and an undo of the loop takes back both.
+// counts as work of the loop instead, and an undo of the loop takes back both.
 //
 // A repair first gets an entry of its own behind the loop's entry, so that a plain step can still be
 // undone alone. The two entries become one when the loop changes the namespace again. Until the
@@ -57,7 +57,7 @@ func (l *trail) addRepair(n *NamespaceRecord, t *TaskRecord, order uint64) {
 	l.steps = append(l.steps, trailStep{serial: t.Order, base: n.Version, complete: true, isRepair: true})
 }
 
-// joinRepairs makes the repairs of a loop a part of its entry, if only repairs follow that entry.
+// joinRepairs merges the repairs of a loop into its entry, if only repairs follow that entry.
 func (d *namespaceStore) joinRepairs(l *trail, n *NamespaceRecord, x *stepRecord) {
 	at := l.beforeRepairs()
 	if at < 0 || at == len(l.steps)-1 || l.steps[at].serial != x.serial {

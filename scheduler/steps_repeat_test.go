@@ -8,32 +8,32 @@ import (
 func TestRepeatedStepCorrectsAName(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&OpenStep{ID: "a", Group: []string{"c0", "typo"}})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.runHeads()
 	s.refused(&OpenStep{ID: "a", Group: []string{"c1", "c0"}}, Conflict, "belongs to c0")
 	s.do(&OpenStep{ID: "a", Group: trio[:2]})
 	s.reload()
-	s.cell("a", 1)
+	s.part("a", 1)
 	s.runHeads()
 	s.wantLog("c1", "> a")
 }
 
-func TestRepeatedStepExpectsRemovedCells(t *testing.T) {
+func TestRepeatedStepExpectsRemovedParts(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&OpenStep{ID: "a", Group: trio})
 	for i := range trio {
-		s.cell("a", i)
+		s.part("a", i)
 	}
 	s.runHeads()
 	s.state.retention.forgetFinished(s.state.Task("a-0"), s.state.moment())
 	s.state.retention.forgetFinished(s.state.Task("a-1"), s.state.moment())
 	s.do(&OpenStep{ID: "a", Group: trio})
 	if got := s.state.StepDetails("a", nil).Succeeded; !slices.Equal(got, []int{2}) {
-		t.Errorf("the client hears that the cells %v do not run again", got)
+		t.Errorf("the client hears that the parts %v do not run again", got)
 	}
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
-	s.cell("a", 1)
+	s.part("a", 1)
 	s.runHeads()
 	s.wantLog("c1", "> a a ac0")
 }
@@ -45,9 +45,9 @@ func TestStepOfAnotherToken(t *testing.T) {
 		d := logDelta(">")
 		s.want(OK, "", &Submit{ID: "init", Namespace: "acct-1", Kind: Patch, Body: d.Encode()})
 		s.want(OK, s.ci, &OpenStep{ID: "a", Group: group})
-		cell := methodCall("a-0", "acct-1", "A.Tick", "")
-		cell.Step = "a"
-		s.want(OK, s.ci, cell)
+		part := methodCall("a-0", "acct-1", "A.Tick", "")
+		part.Step = "a"
+		s.want(OK, s.ci, part)
 		s.send("a-0", methodCall("message", receiver, "A.Pay", ""))
 		s.want(want, s.web, &OpenStep{ID: "a", Group: group, Resume: true})
 		s.want(map[Code]Code{OK: Conflict, Denied: Denied}[want], s.web, &ChangeStep{ID: "a", Change: UndoStep})
@@ -71,9 +71,9 @@ func TestUndoOfSharedStepStaysWithinThePatterns(t *testing.T) {
 			opener, caller = s.web, s.web
 		}
 		s.want(OK, opener, &OpenStep{ID: "a", Group: group})
-		cell := methodCall("a-0", "acct-1", "A.Tick", "")
-		cell.Step = "a"
-		s.want(OK, caller, cell)
+		part := methodCall("a-0", "acct-1", "A.Tick", "")
+		part.Step = "a"
+		s.want(OK, caller, part)
 		if way == "resume" {
 			s.want(OK, s.web, &OpenStep{ID: "a", Group: group, Resume: true, Task: methodCall("", "", "A.Tick", "")})
 		}
@@ -103,8 +103,8 @@ func TestLiveStepGrowsAtTheFront(t *testing.T) {
 	s.do(&Retry{ID: "a"})
 	s.do(s.logReport("a", trio...))
 	s.do(alone)
-	s.cell("a", 0)
-	s.cell("a", 1)
+	s.part("a", 0)
+	s.part("a", 1)
 	s.runHeads()
 	for _, name := range trio {
 		s.wantLog(name, "> a ac2")

@@ -19,10 +19,10 @@ func (s *scene) resetLogs(id string) {
 	}
 }
 
-// runRound ends the cells that run now.
+// runRound ends the parts that run now.
 func (s *scene) runRound() {
-	for _, cell := range s.heads() {
-		s.do(s.logReport(cell.ID))
+	for _, part := range s.heads() {
+		s.do(s.logReport(part.ID))
 	}
 }
 
@@ -95,8 +95,8 @@ func TestScriptGetsPastTheResetBetweenItsLoops(t *testing.T) {
 	next := loopOf(1, false)
 	next.ID = "next"
 	s.do(next)
-	for _, cell := range s.heads() {
-		s.end(cell.ID, Permanent)
+	for _, part := range s.heads() {
+		s.end(part.ID, Permanent)
 	}
 	s.reload()
 	s.refused(loopOf(1, false), Duplicate, "")
@@ -118,7 +118,7 @@ func TestLoopWithoutANameKeepsNoSetup(t *testing.T) {
 func TestRunningLoopRemembersItsReset(t *testing.T) {
 	s := newSceneOfLevel(t, restartedScripts)
 	s.do(loopOf(3, false))
-	s.resetLogs("setup") // behind the cells of round 1
+	s.resetLogs("setup") // behind the parts of round 1
 	s.runRound()
 	s.runRound()
 	s.reload()
@@ -164,11 +164,11 @@ func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
 		s.setLog(generated, "c0")
 		s.setLog("elsewhere", "other")
 		s.do(&OpenStep{ID: "setup", Group: trio[:1]})
-		s.cell("setup", 0)
+		s.part("setup", 0)
 		s.runRound()
 		s.do(loopOf(1, false))
-		for _, cell := range s.heads() {
-			s.end(cell.ID, Success) // a loop needs its setup also where it changes nothing
+		for _, part := range s.heads() {
+			s.end(part.ID, Success) // a loop needs its setup also where it changes nothing
 		}
 		s.setLog("later", "c0")
 		ids := []string{"init-c2", "setup-0", generated, "elsewhere", "later"}
@@ -197,11 +197,11 @@ func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
 	}
 }
 
-func TestInterruptedStepRunsItsCancelledCellsAgain(t *testing.T) {
+func TestInterruptedStepRunsItsCancelledPartsAgain(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&OpenStep{ID: "a", Group: trio})
 	for position := range trio {
-		s.cell("a", position)
+		s.part("a", position)
 	}
 	s.refused(&ChangeStep{ID: "a", Change: InterruptStep}, Invalid, "unknown change")
 	s.do(&RaiseLevel{restartedScripts})
@@ -217,14 +217,14 @@ func TestInterruptedStepRunsItsCancelledCellsAgain(t *testing.T) {
 	cancel()
 	s.wantState("a-0", Succeeded)
 	s.wantState("a-1", Failed)
-	s.cell("a", 2)
+	s.part("a", 2)
 
 	cancel() // by an operator
 	s.wantState("a-2", Cancelled)
 }
 
-func TestInterruptedCellThatRunsAtMostOnce(t *testing.T) {
-	for level, isRepeated := range map[uint64]bool{unrepeatedCells - 1: true, unrepeatedCells: false} {
+func TestInterruptedPartThatRunsAtMostOnce(t *testing.T) {
+	for level, isRepeated := range map[uint64]bool{unrepeatedParts - 1: true, unrepeatedParts: false} {
 		s := newSceneOfLevel(t, level)
 		s.do(&SetQueue{Name: "later", Paused: new(true)})
 		s.do(&OpenStep{ID: "a", Group: trio})
@@ -241,11 +241,11 @@ func TestInterruptedCellThatRunsAtMostOnce(t *testing.T) {
 			s.reload()
 			s.do(&OpenStep{ID: "a", Group: trio})
 			if isGone := s.state.Task("a-0") == nil; isGone != isRepeated {
-				t.Errorf("at level %d, the cell that has begun runs again: %v, want %v", level, isGone, isRepeated)
+				t.Errorf("at level %d, the part that has begun runs again: %v, want %v", level, isGone, isRepeated)
 			}
 		}
-		s.cell("a", 1) // no worker has got it
-		s.cell("a", 2) // it may run twice
+		s.part("a", 1) // no worker has got it
+		s.part("a", 2) // it may run twice
 		if !isRepeated {
 			s.do(&Retry{ID: "a-0"})
 		}
@@ -273,7 +273,7 @@ func TestUndoOfARepairedLoop(t *testing.T) {
 		"a step": func(s *scene) {
 			s.do(&OpenStep{ID: "fix", Group: trio})
 			for position := range trio {
-				s.cell("fix", position)
+				s.part("fix", position)
 			}
 		},
 	} {
@@ -329,11 +329,11 @@ func TestLoopLendsItsRetries(t *testing.T) {
 		loop := loopOf(1, false)
 		loop.Task.Retries, loop.Task.Options = 1, &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
 		s.do(loop)
-		cell := s.state.Head("c0").ID
-		s.do(s.logReport(cell, "c1"))
+		part := s.state.Head("c0").ID
+		s.do(s.logReport(part, "c1"))
 		s.do(s.logReport(s.state.Head("c2").ID, "c1"))
 		s.do(s.logReport(s.state.Head("c1").ID))
-		s.end(cell+"/0", Failure)
+		s.end(part+"/0", Failure)
 		s.runAll()
 		s.wait(second)
 		s.runAll()
@@ -350,10 +350,10 @@ func TestResumedMessageWaitsBetweenItsRetries(t *testing.T) {
 	for level, want := range map[uint64]bool{recordedSteps: false, lentRetries: true} {
 		s := newSceneOfLevel(t, level)
 		s.do(loopOf(1, false))
-		cell := s.state.Head("c0").ID
-		s.do(s.logReport(cell, "c1"))
+		part := s.state.Head("c0").ID
+		s.do(s.logReport(part, "c1"))
 		s.runRound()
-		message := cell + "/0"
+		message := part + "/0"
 		s.end(message, Failure)
 		resumption := loopOf(1, true)
 		resumption.Task.Retries, resumption.Task.Options = 1, &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
@@ -368,20 +368,20 @@ func TestResumedMessageWaitsBetweenItsRetries(t *testing.T) {
 	}
 }
 
-func TestCorrectedCodeReplacesACellWithACheckpoint(t *testing.T) {
+func TestCorrectedCodeReplacesAPartWithACheckpoint(t *testing.T) {
 	for _, c := range []struct {
 		level      uint64
 		code, want string
-	}{{recordedSteps, "y", "x"}, {correctedCells, "y", "y"}, {correctedCells, "x", "x"}} {
+	}{{recordedSteps, "y", "x"}, {correctedParts, "y", "y"}, {correctedParts, "x", "x"}} {
 		s := newSceneOfLevel(t, c.level)
 		s.do(loopOf(1, false))
-		cell := s.state.Head("c0").ID
-		s.do(s.saving(cell, 1, "half"))
-		s.end(cell, Permanent)
+		part := s.state.Head("c0").ID
+		s.do(s.saving(part, 1, "half"))
+		s.end(part, Permanent)
 		resumption := loopOf(1, true)
 		resumption.Task.Body = []byte(c.code)
 		s.do(resumption)
-		if got := s.state.HasCheckpoint(cell); got != (c.want == "x") {
+		if got := s.state.HasCheckpoint(part); got != (c.want == "x") {
 			t.Errorf("%+v: the checkpoint exists: %v", c, got)
 		}
 		s.runAll()
@@ -392,15 +392,15 @@ func TestCorrectedCodeReplacesACellWithACheckpoint(t *testing.T) {
 func TestLoopContinuesWithoutASkippedMessage(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(1, false))
-	cell := s.state.Head("c0").ID
-	s.do(s.logReport(cell, "typo"))
+	part := s.state.Head("c0").ID
+	s.do(s.logReport(part, "typo"))
 	s.runRound()
-	s.end(cell+"/0", Permanent)
-	skip := &ChangeStep{ID: cell + "/0", Change: SkipMessage}
+	s.end(part+"/0", Permanent)
+	skip := &ChangeStep{ID: part + "/0", Change: SkipMessage}
 	s.refused(skip, Invalid, "unknown change")
 	s.do(&RaiseLevel{skippedMessages})
 	s.refused(&PurgeTask{ID: skip.ID}, Conflict, "--force")
-	s.refused(&ChangeStep{ID: cell, Change: SkipMessage}, NotFound, "")
+	s.refused(&ChangeStep{ID: part, Change: SkipMessage}, NotFound, "")
 	s.reload()
 	s.do(skip)
 	if got := s.state.StepInfo("l", nil).State; got != Succeeded {

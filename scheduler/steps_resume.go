@@ -39,19 +39,19 @@ func (s *State) resumeTasks(x *stepRecord) {
 
 func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	switch {
-	case t.isCell() && !x.isLoop(): // the client replaces it
+	case t.isPart() && !x.isLoop(): // the client replaces it
 	case s.steps.isSpoilt(t):
 		s.steps.repairSpoilt(t, &s.retention, s.moment())
-	case t.isCell() && !x.continuesCheckpoint(t, &s.checkpoints, s.Level):
-		cell, r := s.cellOf(x, int(t.link().sender))
+	case t.isPart() && !x.continuesCheckpoint(t, &s.checkpoints, s.Level):
+		part, r := s.partOf(x, int(t.link().sender))
 		if r.Code != OK {
 			x.refusal, x.refused = r.Detail, true
 			return
 		}
 		s.retention.forgetFinished(t, s.moment())
 		x.failed--
-		cell.attempts = t.Attempt // a repeated report of the failure must not pass for a new one
-		s.createCell(x, cell)
+		part.attempts = t.Attempt // a repeated report of the failure must not pass for a new one
+		s.createPart(x, part)
 	case s.retention.isReplyToRemoved(t) && s.permitsWork(x.by, &RemoveTask{ID: t.ID}).Code == OK:
 		s.discard(&RemoveTask{ID: t.ID})
 	case s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK:
@@ -61,10 +61,10 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	}
 }
 
-// continuesCheckpoint reports whether the failed cell of a loop runs again with its checkpoint. Such a
-// cell keeps its body. So corrected code or other arguments need a new cell, which starts from the beginning.
+// continuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint. Such a
+// part keeps its body. So corrected code or other arguments need a new part, which starts from the beginning.
 func (x *stepRecord) continuesCheckpoint(t *TaskRecord, checkpoints *checkpointList, level uint64) bool {
-	return checkpoints.has(t.ID) && (level < correctedCells || bytes.Equal(t.ReadBody(), x.task.Body))
+	return checkpoints.has(t.ID) && (level < correctedParts || bytes.Equal(t.ReadBody(), x.task.Body))
 }
 
 // isReplyToRemoved reports whether a failed task is the reply to an object that has been removed.
@@ -76,7 +76,7 @@ func (r *retentionStore) isReplyToRemoved(t *TaskRecord) bool {
 // skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be nil.
 func (s *State) skipMessage(t *TaskRecord) Result {
 	switch {
-	case t == nil || !t.stallsLoop() || t.isCell():
+	case t == nil || !t.stallsLoop() || t.isPart():
 		return refuse(NotFound, "no loop waits for such a message")
 	case s.steps.isSpoilt(t): // the repeated rounds would send it again
 		return s.steps.neededByLoop(t, s.Level)
@@ -89,7 +89,7 @@ func (s *State) skipMessage(t *TaskRecord) Result {
 // neededByLoop refuses the removal of a failed task for which a loop waits.
 func (l *stepStore) neededByLoop(t *TaskRecord, level uint64) Result {
 	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
-	if level < skippedMessages || t.isCell() {
+	if level < skippedMessages || t.isPart() {
 		return refuse(Conflict, text, t.link().id, t.ID)
 	}
 	if l.isSpoilt(t) {

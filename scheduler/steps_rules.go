@@ -18,7 +18,7 @@ var openStepRules = rules[*OpenStep]{
 
 func (c *OpenStep) row() row { return openStepRules.of(c) }
 
-// workOfOpenStep exempts a task without a program, because each cell is checked too.
+// workOfOpenStep exempts a task without a program, because each part is checked too.
 func (*State) workOfOpenStep(c *OpenStep) startedWork {
 	if c.Task == nil {
 		return startedWork{}

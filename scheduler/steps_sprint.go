@@ -12,12 +12,12 @@ import (
 //
 //	opening    one task for each member places and loads it, and is the pattern of its calls
 //	sprinting  the loop has no task; AdvanceSprint brings output, values and the number of the round
-//	reporting  the cells of the last round report what their members have done in that round: a value,
+//	reporting  the parts of the last round report what their members have done in that round: a value,
 //	           files, a vote, a failure, and the messages that are not delivered yet
 //
 // So a sprint has a single way out, and the rules of the log deal with everything unusual. Suppose that
 // c3 sends a message with a priority in the second wave of round 40. The leader ends the sprint with that
-// wave. The cells of round 40 then submit all messages of the wave, and the log delivers them in the
+// wave. The parts of round 40 then submit all messages of the wave, and the log delivers them in the
 // usual order. Round 41 can open the next sprint, on the same drafts.
 //
 //	steps_sprint_open.go     which loops sprint
@@ -34,7 +34,7 @@ const (
 	reportingSprint
 )
 
-// Limits of the messages that the cell of a sprint's last round reports. They stem from many calls, so
+// Limits of the messages that the part of a sprint's last round reports. They stem from many calls, so
 // the limits of one task would be too low. Package wave has the same numbers for the workers.
 const (
 	maxUndelivered      = 20_000
@@ -71,18 +71,18 @@ func (h *stretches) isIn(phase sprintPhase) bool {
 
 // opensSprint reports whether a live task of a loop, which can be nil, opens a sprint.
 func (x *stepRecord) opensSprint(t *TaskRecord) bool {
-	return x != nil && x.stretch.isIn(openingSprint) && t.isCell()
+	return x != nil && x.stretch.isIn(openingSprint) && t.isPart()
 }
 
-// reportsSprint is like opensSprint for the cells of a sprint's last round.
+// reportsSprint is like opensSprint for the parts of a sprint's last round.
 func (x *stepRecord) reportsSprint(t *TaskRecord) bool {
-	return x != nil && x.stretch.isIn(reportingSprint) && t.isCell()
+	return x != nil && x.stretch.isIn(reportingSprint) && t.isPart()
 }
 
-// newCellID returns the ID of the next cell for a position. A sprint can end in its first round, and a
-// late report of an opening task must not pass for that round's cell.
-func (x *stepRecord) newCellID(position int) string {
-	id := x.cellID(x.round, position)
+// newPartID returns the ID of the next part for a position. A sprint can end in its first round, and a
+// late report of an opening task must not pass for that round's part.
+func (x *stepRecord) newPartID(position int) string {
+	id := x.partID(x.round, position)
 	if x.stretch.isIn(openingSprint) {
 		return x.id + "/o" + strings.TrimPrefix(id, x.id+"/r")
 	}

@@ -25,13 +25,13 @@ type AdvanceSprint struct {
 // SprintNote is the outcome of a member's calls in one wave, as far as the journal keeps it.
 type SprintNote struct {
 	Round, Position uint64
-	IsCell          bool
+	IsPart          bool
 	Outcome         []byte
 }
 
 // SprintEnd describes the last wave of a sprint.
 type SprintEnd struct {
-	Wave    uint64   // 0 for the cells
+	Wave    uint64   // 0 for the parts
 	Unheard []string // workers whose notes of this wave come with their reports, in Complete.Notes
 	Elapsed int64    // since the beginning of the round
 	IsFull  bool     // the messages of the wave exceed the leader's memory for sprints
@@ -47,7 +47,7 @@ func (c *AdvanceSprint) AppendTo(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(c.Notes)))
 	for _, n := range c.Notes {
 		b = wire.AppendUint(wire.AppendUint(b, n.Round), n.Position)
-		b = wire.AppendBytes(wire.AppendBool(b, n.IsCell), n.Outcome)
+		b = wire.AppendBytes(wire.AppendBool(b, n.IsPart), n.Outcome)
 	}
 	b = wire.AppendBool(b, c.End != nil)
 	if e := c.End; e != nil {
@@ -60,7 +60,7 @@ func (c *AdvanceSprint) AppendTo(b []byte) []byte {
 func readAdvanceSprint(r *wire.Reader) *AdvanceSprint {
 	c := &AdvanceSprint{Loop: r.String(), Sprint: r.Uint(), Serial: r.Uint(), Round: r.Uint(), Letters: r.Uint(), Slowest: r.Int(), Lost: r.String()}
 	for range r.Count() {
-		c.Notes = append(c.Notes, SprintNote{Round: r.Uint(), Position: r.Uint(), IsCell: r.Bool(), Outcome: r.Bytes()})
+		c.Notes = append(c.Notes, SprintNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
 	}
 	if r.Bool() {
 		c.End = &SprintEnd{Wave: r.Uint(), Unheard: readStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
@@ -123,7 +123,7 @@ func (l *stepStore) recordProgress(x *stepRecord, c *AdvanceSprint, at moment) {
 const fullWaveNotice = "the messages of a round do not fit into the leader's memory, so they pass through the log, which is much slower: " +
 	"send fewer or smaller messages in each round"
 
-// endSprint lets createCells create the cells that report the present round.
+// endSprint lets createParts create the parts that report the present round.
 func (l *stepStore) endSprint(x *stepRecord, end *SprintEnd, at moment) {
 	h := &x.stretch
 	h.sprint.phase, h.sprint.wave, h.sprint.unheard = reportingSprint, end.Wave, end.Unheard
@@ -138,8 +138,8 @@ func (l *stepStore) endSprint(x *stepRecord, end *SprintEnd, at moment) {
 }
 
 // scopeOfCall returns the scope that a call of a sprint would have as a task.
-func (x *stepRecord) scopeOfCall(position uint64, isCell bool) Scope {
-	return scopeOf(x.by, Run, x.group[position], x.callOptions(isCell))
+func (x *stepRecord) scopeOfCall(position uint64, isPart bool) Scope {
+	return scopeOf(x.by, Run, x.group[position], x.callOptions(isPart))
 }
 
 // journalNotes is like journalReport for the calls of a sprint.
@@ -152,11 +152,11 @@ func (l *stepStore) journalNotes(x *stepRecord, notes []SprintNote, level uint64
 	for _, n := range notes {
 		o := readOutcome(n.Outcome)
 		if o.hasText() {
-			from := JournalEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsCell)}
+			from := JournalEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsPart)}
 			j.addOutput(from, &o)
-			j.addWarnings(o.warnings(from, n.IsCell))
+			j.addWarnings(o.warnings(from, n.IsPart))
 		}
-		if n.IsCell && n.Position == 0 && len(o.value) > 0 {
+		if n.IsPart && n.Position == 0 && len(o.value) > 0 {
 			j.addValue(n.Round, o.value, valueScope)
 		}
 	}
@@ -170,7 +170,7 @@ func (x *stepRecord) unheardNotes(t *TaskRecord, c *Complete) (notes []SprintNot
 		return nil
 	}
 	for _, outcome := range c.Notes {
-		notes = append(notes, SprintNote{Round: x.round, Position: t.link().sender, IsCell: p.wave == 0, Outcome: outcome})
+		notes = append(notes, SprintNote{Round: x.round, Position: t.link().sender, IsPart: p.wave == 0, Outcome: outcome})
 	}
 	return notes
 }

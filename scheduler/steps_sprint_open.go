@@ -78,11 +78,11 @@ func (s *State) considerSprint(x *stepRecord) {
 	h.sprint = sprint{phase: openingSprint, number: s.Order, first: x.round}
 }
 
-// callOptions returns the options of a loop's cells, or of their messages without options.
-func (x *stepRecord) callOptions(isCell bool) *TaskOptions {
+// callOptions returns the options of a loop's parts, or of their messages without options.
+func (x *stepRecord) callOptions(isPart bool) *TaskOptions {
 	o := *x.task.Options
 	o.Needs = x.withLevel(o.Needs)
-	if !isCell {
+	if !isPart {
 		o.Queue, o.Key = "", ""
 	}
 	return &o
@@ -90,9 +90,9 @@ func (x *stepRecord) callOptions(isCell bool) *TaskOptions {
 
 // callsPassFreely reports whether the farm would accept and start each call of a loop as a task.
 func (s *State) callsPassFreely(x *stepRecord) bool {
-	for _, isCell := range []bool{true, false} {
+	for _, isPart := range []bool{true, false} {
 		call := x.task.in(x.id, x.group[0])
-		call.Options = x.callOptions(isCell)
+		call.Options = x.callOptions(isPart)
 		if s.placement.Queue(call.Options.queue()).Restricts(call.Options.Key) || s.permitsWork(x.by, call).Code != OK {
 			return false
 		}
@@ -105,9 +105,9 @@ func (w *Worker) knowsSprints() bool {
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(sprintedRounds))
 }
 
-// admittedMembers returns the number of a loop's members for which a worker may get both cells and messages,
-// and reports whether it may get any cell.
-func (l *tokenList) admittedMembers(w *Worker, x *stepRecord) (count int, getsCells bool) {
+// admittedMembers returns the number of a loop's members for which a worker may get both parts and messages,
+// and reports whether it may get any part.
+func (l *tokenList) admittedMembers(w *Worker, x *stepRecord) (count int, getsParts bool) {
 	token := l.byID[w.By]
 	if token == nil || !token.limitsWorkers() {
 		return len(x.group), true
@@ -128,8 +128,8 @@ func (l *tokenList) admittedMembers(w *Worker, x *stepRecord) (count int, getsCe
 
 // hindersSprint reports whether a worker could hold a member of a loop, but cannot take part in its sprint.
 func (l *tokenList) hindersSprint(w *Worker, x *stepRecord) bool {
-	members, getsCells := l.admittedMembers(w, x)
-	return getsCells && (members < len(x.group) || !w.knowsSprints())
+	members, getsParts := l.admittedMembers(w, x)
+	return getsParts && (members < len(x.group) || !w.knowsSprints())
 }
 
 // canSprint reports whether all workers that have or may get the members of a stretch can take part in a
@@ -143,7 +143,7 @@ func (d *draftHolders) canSprint(x *stepRecord, tokens *tokenList) bool {
 	return !slices.ContainsFunc(d.workers.list, func(w *Worker) bool { return x.couldUse(w) && hinders(w) })
 }
 
-// couldUse reports whether a worker offers what the cells of a loop need.
+// couldUse reports whether a worker offers what the parts of a loop need.
 func (x *stepRecord) couldUse(w *Worker) bool {
 	own := x.task.Options
 	takesTasks := !w.Drain && w.Slots > 0
@@ -166,7 +166,7 @@ func (d *draftHolders) holdersOf(x *stepRecord) (holders []*Worker, areAll bool)
 	return holders, true
 }
 
-// misplacesOpening reports whether a task would open a sprint on a worker that would run it as a cell.
+// misplacesOpening reports whether a task would open a sprint on a worker that would run its code instead.
 // Such a worker has joined after the task was created.
 func (l *stepStore) misplacesOpening(t *TaskRecord, w *Worker) bool {
 	return l.of(t).opensSprint(t) && !w.knowsSprints()

@@ -9,7 +9,7 @@ type SprintInfo struct {
 	Group  []string // do not change it
 	Round  uint64   // as far as the log knows it
 	Told   uint64   // AdvanceSprint.Serial of the last accepted command
-	Ended  bool     // its cells report; the fields below are then zero
+	Ended  bool     // its parts report; the fields below are then zero
 
 	// No round begins after Last, or from the log time Until on.
 	Last  uint64

@@ -13,7 +13,7 @@ import (
 )
 
 // These tests play the leader of the loop "l", which has 30 rounds. Round 1 is ordinary, so its first sprint
-// begins with round 2. Wave 0 of a round runs the cells, and wave 1 delivers their messages.
+// begins with round 2. Wave 0 of a round runs the parts, and wave 1 delivers their messages.
 
 const sprintedLoopRounds = 30
 
@@ -78,9 +78,9 @@ func (s *stretchScene) wantSprintFrom(round uint64) {
 	}
 }
 
-func noteOf(round, position uint64, isCell bool, o *api.Outcome) SprintNote {
+func noteOf(round, position uint64, isPart bool, o *api.Outcome) SprintNote {
 	b, _ := proto.Marshal(o)
-	return SprintNote{Round: round, Position: position, IsCell: isCell, Outcome: b}
+	return SprintNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
 }
 
 func (s *stretchScene) wantOutput(token *Token, want string) {
@@ -171,7 +171,7 @@ func TestLoopsThatDoNotSprint(t *testing.T) {
 		"without the flag":         func(_ *stretchScene, c *OpenStep) { c.StoreEvery = 0 },
 		"one round is left":        func(_ *stretchScene, c *OpenStep) { c.Rounds = 2 },
 		"older worker":             func(s *stretchScene, _ *OpenStep) { s.replaceWorker(asMachineOfLevel10) },
-		"limit for the cells":      limit("sim"),
+		"limit for the parts":      limit("sim"),
 		"limit for their messages": limit(DefaultQueue),
 		"limit for the key": func(s *stretchScene, c *OpenStep) {
 			c.Task.Options = &TaskOptions{Key: "k"}
@@ -294,7 +294,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	s.do(&Tick{})
 }
 
-// giveLoopAToken moves the cells of the loop to the queue "sim", and gives it a token for some queues.
+// giveLoopAToken moves the parts of the loop to the queue "sim", and gives it a token for some queues.
 func (s *stretchScene) giveLoopAToken(queues string) {
 	x := s.state.steps.open["l"]
 	x.by, x.task.Options.Queue = "t", "sim"
@@ -320,7 +320,7 @@ func TestReasonsToEndASprint(t *testing.T) {
 		"revoked token":        {func(s *stretchScene) { s.state.steps.open["l"].by = "revoked" }, withWave},
 		"new worker":           {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
 		"token for all queues": {func(s *stretchScene) { s.giveLoopAToken("*") }, goesOn},
-		"token for its cells":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withWave},
+		"token for its parts":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withWave},
 		"near end, and no entry": {func(s *stretchScene) {
 			s.endIn("w", 20*second)
 			s.now += 18 * second

@@ -79,7 +79,7 @@ func (s *State) LoopWaitsFor(id string, token *Token) string {
 	return ""
 }
 
-// examinedOfRound is the number of live tasks behind a round's first cell that nextTasksOf examines.
+// examinedOfRound is the number of live tasks behind a round's first part that nextTasksOf examines.
 const examinedOfRound = 1000
 
 // nextTasksOf returns tasks for which a loop waits now: the heads of its group, and some tasks
@@ -90,7 +90,7 @@ func (s *State) nextTasksOf(x *stepRecord) (list []*TaskRecord) {
 			list = append(list, t)
 		}
 	}
-	first := s.Task(x.cellID(x.round, 0))
+	first := s.Task(x.partID(x.round, 0))
 	if first == nil {
 		return list
 	}

@@ -48,7 +48,7 @@ type stepStore struct {
 	open    map[string]*stepRecord
 	loops   []*stepRecord          // the open loops by their serial
 	members map[string]*stepRecord // the loops with an open stretch, by the namespaces of their groups
-	cellsIn map[string]int         // live cells of plain steps by their namespace
+	partsIn map[string]int         // live parts of plain steps by their namespace
 	byWake  heap.Heap[wakingStep]
 	closed  [stepClasses]closedSteps
 	memory  uint64
@@ -98,7 +98,7 @@ func (l *stepStore) all() (list []*stepRecord) {
 func (l *stepStore) add(x *stepRecord) {
 	l.open[x.id] = x
 	x.inWave, x.held = map[uint64]int{}, map[int]*heap.Heap[heldMessage]{}
-	x.expected = len(x.positionsWith(cellExpected))
+	x.expected = len(x.positionsWith(partExpected))
 	l.index(x)
 	l.setWake(x, x.wake)
 	if x.stretch.isOpen() {
@@ -357,7 +357,7 @@ func (x *stepRecord) record() []byte {
 	for _, flag := range x.flags() {
 		b = wire.AppendBool(b, *flag)
 	}
-	b = wire.AppendBytes(b, x.parts)
+	b = wire.AppendBytes(b, x.members)
 	tagged := x.appendTagged(nil)
 	if x.removed+x.kept > 0 || len(tagged) > 0 {
 		b = wire.AppendUint(wire.AppendUint(b, x.removed), x.kept)
@@ -463,7 +463,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 	for _, flag := range x.flags() {
 		*flag = r.Bool()
 	}
-	x.parts = bytes.Clone(r.Bytes())
+	x.members = bytes.Clone(r.Bytes())
 	if len(r.Rest()) > 0 {
 		x.removed, x.kept = r.Uint(), r.Uint()
 	}
@@ -480,7 +480,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 		return nil, err
 	}
 	x.task = x.task.asStepTask()
-	if version != recordVersion || len(x.group) != len(x.parts) {
+	if version != recordVersion || len(x.group) != len(x.members) {
 		return nil, wire.ErrCorrupt
 	}
 	return x, cmp.Or(r.Done(), definition.Done())

@@ -264,15 +264,15 @@ func (x *stepRecord) followMessage(t *TaskRecord) {
 	}
 }
 
-// suitsDraft reports whether a message stays in the group, and can run wherever the cells can.
+// suitsDraft reports whether a message stays in the group, and can run wherever the parts can.
 func (x *stepRecord) suitsDraft(t *TaskRecord) bool {
-	own, cell := t.Options, x.task.Options
-	if !x.has(t.Namespace) || t.IsTransaction() || own.Work != cell.Work {
+	own, part := t.Options, x.task.Options
+	if !x.has(t.Namespace) || t.IsTransaction() || own.Work != part.Work {
 		return false
 	}
 	isFurtherNeed := func(need string) bool {
-		_, isArch := kinds.ArchOf(need) // it comes with the program of the cells
-		return !isArch && !kinds.IsLevel(need) && !slices.Contains(cell.Needs, need)
+		_, isArch := kinds.ArchOf(need) // it comes with the program of the parts
+		return !isArch && !kinds.IsLevel(need) && !slices.Contains(part.Needs, need)
 	}
 	asksForMore := t.sending().requires != nil || slices.ContainsFunc(own.Needs, isFurtherNeed)
 	return !asksForMore && len(own.After) == 0

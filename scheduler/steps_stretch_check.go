@@ -11,8 +11,8 @@ import (
 // can come before it. But some effects begin with the report itself, and no drop could take them back.
 // They fail in ordinary rounds too, or the fate of a program would depend on the times of the stores.
 
-// storeEveryAllowed checks OpenStep.StoreEvery for a loop with the given cell.
-func storeEveryAllowed(c *OpenStep, cell *Submit, level uint64) Result {
+// storeEveryAllowed checks OpenStep.StoreEvery for a loop with the given part.
+func storeEveryAllowed(c *OpenStep, part *Submit, level uint64) Result {
 	if c.StoreEvery == 0 {
 		return Result{Code: OK}
 	}
@@ -24,7 +24,7 @@ func storeEveryAllowed(c *OpenStep, cell *Submit, level uint64) Result {
 	case c.StoreEvery < 0 || c.StoreEvery > maxStoreEvery:
 		return refuse(Invalid, "--store-every (StoreEvery) must be positive, and at most %d hours", maxStoreEvery/second/3600)
 	}
-	o := cell.asStepTask().Options
+	o := part.asStepTask().Options
 	switch {
 	case actsOutside(o.Needs):
 		return refuse(Invalid, "with --store-every (StoreEvery) rounds can repeat, so they get no grant for the network or for writing: "+

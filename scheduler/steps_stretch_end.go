@@ -216,7 +216,7 @@ func (s *State) UnstoredDrafts(w *Worker) (count int) {
 	return count
 }
 
-// isPaused reports whether the queue of a loop's cells is paused.
+// isPaused reports whether the queue of a loop's parts is paused.
 func (d *draftHolders) isPaused(x *stepRecord) bool {
 	q := d.workers.placement.Queue(cmp.Or(x.task.Options.Queue, DefaultQueue))
 	return q != nil && q.IsPaused()

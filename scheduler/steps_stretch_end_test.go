@@ -68,7 +68,7 @@ func (s *stretchScene) wantHolders(want ...string) {
 	}
 }
 
-// spreadOverThree puts each member on its own worker, and runs the loop until the cells of round 5 are assigned.
+// spreadOverThree puts each member on its own worker, and runs the loop until the parts of round 5 are assigned.
 func (s *stretchScene) spreadOverThree() {
 	s.t.Helper()
 	s.replaceWorker(func(c *WorkerUp) { c.Slots = 1 })
@@ -232,9 +232,9 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 }
 
 func TestShortDrainNamesItsRemedy(t *testing.T) {
-	returnCell := func(s *stretchScene) {
-		cell := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+	returnPart := func(s *stretchScene) {
+		part := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
 	}
 	leave := func(s *stretchScene) { s.leave("w") }
 	for name, x := range map[string]struct {
@@ -242,10 +242,10 @@ func TestShortDrainNamesItsRemedy(t *testing.T) {
 		end    func(*stretchScene)
 		remedy string
 	}{
-		"a returned task":     {asMachine, returnCell, "give it a longer --drain-timeout"},
+		"a returned task":     {asMachine, returnPart, "give it a longer --drain-timeout"},
 		"an exit":             {asMachine, leave, "give it a longer --drain-timeout"},
 		"a node":              {asANode, leave, `a node waits only briefly, so first use "farm node drain"`},
-		"a worker of release": {asMachineOfLevel10, returnCell, `its release does not wait, so first use "farm worker drain"`},
+		"a worker of release": {asMachineOfLevel10, returnPart, `its release does not wait, so first use "farm worker drain"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
@@ -275,8 +275,8 @@ func TestFirstTaskOfAStretchLeavesADrainingWorker(t *testing.T) {
 		s.beginInRound(2)
 		s.do(s.worker("other"))
 		s.drain("w")
-		cell := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+		part := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
 		s.wantHolders("w", "other", "w")
 		s.wantSuccess()
 		s.wantLosses(0, "")
@@ -432,10 +432,10 @@ func TestReturnForALackingNamespaceBlamesNoTimeout(t *testing.T) {
 	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.drain("w")
-		cell := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, LacksNamespace: true, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+		part := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, LacksNamespace: true, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
 		s.wantLosses(0, "")
-		s.wantState(cell.ID, Running)
+		s.wantState(part.ID, Running)
 	})
 }
 

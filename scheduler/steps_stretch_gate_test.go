@@ -54,7 +54,7 @@ func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 		s.do(&OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: interval, Task: &Submit{Kind: Run, Body: []byte("k")}})
 		s.runIn("c0")
 		s.do(stretchedLoop(9, false))
-		s.runIn(trio...) // the cells of round 1
+		s.runIn(trio...) // the parts of round 1
 		s.runIn(trio...) // its messages
 		s.runIn("c0")    // it has a draft now, and an empty line
 		s.runIn("slow")  // the other loop could begin a stretch

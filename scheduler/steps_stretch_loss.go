@@ -27,12 +27,12 @@ type losses struct {
 	retriedRound uint64 // the round of the last failure that has used a retry
 	retries      uint64 // used in that round
 
-	// A repeated round has new task IDs. The cells after renamedAfter have suffix in place of the
-	// step's serial, and the cells of that round have keptSuffix. Both are 0 before the first loss.
+	// A repeated round has new task IDs. The parts after renamedAfter have suffix in place of the
+	// step's serial, and the parts of that round have keptSuffix. Both are 0 before the first loss.
 	renamedAfter, suffix, keptSuffix uint64
 }
 
-// suffixOf returns the number at the end of the IDs of a round's cells.
+// suffixOf returns the number at the end of the IDs of a round's parts.
 func (x *stepRecord) suffixOf(round uint64) uint64 {
 	switch h := &x.stretch; {
 	case h.suffix == 0:
@@ -172,7 +172,7 @@ func (s *State) dropStretch(x *stepRecord) {
 		s.steps.takeStaged(x, int(h.cursor), s.blobs.chunks, func(c *Delta) { s.entry.spent[stepping] += uint64(c.Size()) })
 		s.entry.spent[stepping] += recordBytes
 		for round := max(x.round-1, x.done+1); round <= x.round; round++ {
-			s.retention.forgetCell(x, round, int(h.cursor), s.moment())
+			s.retention.forgetPart(x, round, int(h.cursor), s.moment())
 		}
 	}
 	s.Order++

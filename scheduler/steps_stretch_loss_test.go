@@ -90,7 +90,7 @@ func TestLostStretchIsDroppedInPortions(t *testing.T) {
 		s.loseDraft()
 		for left := len(trio) - 1; left >= 0; left-- {
 			if x := s.loop(); x.Cells != left || x.State != Running || len(s.state.Assigned("w")) > 0 {
-				t.Fatalf("the loop is %+v, want %d cells that do not run", x, left)
+				t.Fatalf("the loop is %+v, want %d parts that do not run", x, left)
 			}
 			s.reload()
 			s.nextEntry()
@@ -99,7 +99,7 @@ func TestLostStretchIsDroppedInPortions(t *testing.T) {
 	})
 }
 
-// A member without variables exists only from its first cell of the stretch on, unless a layout gives
+// A member without variables exists only from its first part of the stretch on, unless a layout gives
 // it a holder. A queue with a limit has no layout.
 func TestLossBeforeAMemberExists(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
@@ -130,7 +130,7 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 		s.do(&SetMemory{})
 		s.nextEntry()
 		s.call("other", "c1")
-		s.runIn("c1", "c1") // the cell of round 2, and that task
+		s.runIn("c1", "c1") // the part of round 2, and that task
 		s.wantLog("c1", logAfter(1)+" 2 other")
 	})
 }
@@ -225,7 +225,7 @@ func TestFailureDropsTheStretch(t *testing.T) {
 			}
 			s.wantState(x.CellIDs[0], Succeeded) // the results belong to the stored round
 			if _, loops := s.state.StepsIn("c0"); len(loops) != 1 || x.CellIDs[1] != failed.ID {
-				t.Errorf("readers learn of the loops %q, and the cells are %q", loops, x.CellIDs)
+				t.Errorf("readers learn of the loops %q, and the parts are %q", loops, x.CellIDs)
 			}
 			s.do(repair(failed.ID))
 			s.do(stretchedLoop(9, false))
@@ -240,8 +240,8 @@ func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
 	s := newStretchScene(t)
 	s.do(stretchedLoop(9, false))
 	s.runToRound(4)
-	for _, cell := range s.heads() {
-		s.do(s.run(cell))
+	for _, part := range s.heads() {
+		s.do(s.run(part))
 	}
 	message := s.failInRound(4)
 	s.refused(&PurgeTask{ID: message.ID}, Conflict, "without --store-every")

@@ -46,8 +46,8 @@ type Draft struct {
 	Stretch uint64  // 0 if the task starts from the committed items, and reports its changes
 	Count   uint64  // tasks of the stretch that run in the namespace before this one
 	Stores  bool    // the task runs no code, and reports the changes of the whole stretch
-	Cell    *Submit // of the loop, if it has OpenStep.StoreEvery and the task runs in its group; do not change it
-	Lender  *Submit // that cell, if the task gets its arguments
+	Cell    *Submit // the part of the loop, if it has OpenStep.StoreEvery and the task runs in its group; do not change it
+	Lender  *Submit // that part, if the task gets its arguments
 
 	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
 	OpensSprint, ReportsSprint uint64
@@ -56,7 +56,7 @@ type Draft struct {
 }
 
 // lendsArguments reports whether a loop has or has had OpenStep.StoreEvery. Its messages may then read
-// the arguments of its cells. A command without the flag must not take these away, because the
+// the arguments of its parts. A command without the flag must not take these away, because the
 // receivers would read empty texts, and compute a wrong result.
 func (x *stepRecord) lendsArguments() bool { return x.stretch.isUsed() || x.hadInterval }
 

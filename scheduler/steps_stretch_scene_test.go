@@ -17,13 +17,13 @@ import (
 // These tests are about the tasks of a stretch, so they keep its rounds in the log. The files
 // steps_sprint*_test.go have the rounds that leave it.
 
-// stretchScene is a scene whose worker keeps drafts. Each cell of the loop "l" appends its round to
+// stretchScene is a scene whose worker keeps drafts. Each part of the loop "l" appends its round to
 // the log of its namespace, and sends that round to the next namespace. Any other task appends its body.
 type stretchScene struct {
 	*scene
 	drafts      map[string]keptDraft // by namespace
 	incarnation uint64
-	sendsTo     string // each cell also sends to this namespace, unless it is empty
+	sendsTo     string // each part also sends to this namespace, unless it is empty
 	maySprint   bool
 }
 
@@ -108,7 +108,7 @@ func (s *stretchScene) loopOfMethods(rounds uint64) *OpenStep {
 	return c
 }
 
-// beginInRound begins a loop of nine rounds, and runs it until the cells of a round are assigned.
+// beginInRound begins a loop of nine rounds, and runs it until the parts of a round are assigned.
 func (s *stretchScene) beginInRound(round uint64) {
 	s.t.Helper()
 	s.do(stretchedLoop(9, false))
@@ -143,8 +143,8 @@ func (s *stretchScene) run(t *TaskRecord) *Complete {
 		kept.log += strings.TrimPrefix(logAfter(round), logAfter(kept.sprintsFrom-1))
 	case d.ReportsSprint != 0:
 		kept.log += strings.TrimPrefix(logAfter(round-1), logAfter(kept.sprintsFrom-1))
-		fallthrough // the last wave has run the cells
-	case t.isCell() && strings.HasPrefix(t.ID, "l/"):
+		fallthrough // the last wave has run the parts
+	case t.isPart() && strings.HasPrefix(t.ID, "l/"):
 		kept.log += fmt.Sprint(" ", round)
 		for _, name := range strings.Fields(trio[(position+1)%len(trio)] + " " + s.sendsTo) {
 			c.Submits = append(c.Submits, messageOf(t, name, fmt.Sprint("m", round)))

@@ -26,8 +26,8 @@ func (x *stepRecord) stagedKey(position int) string {
 	return string(binary.BigEndian.AppendUint32(key, uint32(position)))
 }
 
-// isStoreTask reports whether a live task of a loop only reports a draft. The round's cells have ended by then.
-func (x *stepRecord) isStoreTask(t *TaskRecord) bool { return x.stretch.phase == storing && t.isCell() }
+// isStoreTask reports whether a live task of a loop only reports a draft. The round's parts have ended by then.
+func (x *stepRecord) isStoreTask(t *TaskRecord) bool { return x.stretch.phase == storing && t.isPart() }
 
 func (l *stepStore) beginStore(x *stepRecord, at moment) {
 	x.stretch.enter(storing)
@@ -45,18 +45,18 @@ func (x *stepRecord) storeID(position int) string {
 func (s *State) advanceStore(x *stepRecord) {
 	h := &x.stretch
 	for h.cursor < uint64(len(x.group)) && s.mayDo(stepping) {
-		task, r := s.cellOf(x, int(h.cursor))
+		task, r := s.partOf(x, int(h.cursor))
 		task.ID = x.storeID(int(h.cursor))
 		if r.Code == OK && s.Task(task.ID) != nil {
 			r = refuse(Conflict, "another task has the ID %s", task.ID)
 		}
-		if !s.steps.mayCreateCell(x, r, s.Clock) {
+		if !s.steps.mayCreatePart(x, r, s.Clock) {
 			return
 		}
-		s.createCell(x, task)
+		s.createPart(x, task)
 		h.cursor++
 	}
-	if h.cursor == uint64(len(x.group)) && x.cells == 0 {
+	if h.cursor == uint64(len(x.group)) && x.parts == 0 {
 		h.enter(committing)
 	}
 }
@@ -126,11 +126,11 @@ func (s *State) applyStaged(x *stepRecord, limit uint64) {
 	defer s.spendBytes(reporting, before)
 	for h.cursor < uint64(len(x.group)) && s.namespaces.changedBytes-before < limit {
 		position := int(h.cursor)
-		// The history and the trail name the last cell as the author.
-		author := &TaskRecord{ID: x.cellID(x.round, position), Namespace: x.group[position], Kind: Run, By: x.by}
+		// The history and the trail name the last part as the author.
+		author := &TaskRecord{ID: x.partID(x.round, position), Namespace: x.group[position], Kind: Run, By: x.by}
 		author.options().step = x.newLink(0, h.cursor, 0)
 		s.steps.takeStaged(x, position, s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(author.Namespace), author, c) })
-		s.retention.forgetCell(x, x.done, position, s.moment())
+		s.retention.forgetPart(x, x.done, position, s.moment())
 		h.cursor++
 	}
 }

@@ -22,7 +22,7 @@ func TestStretchMakesOneVersion(t *testing.T) {
 		t.Errorf("eight rounds have made %d versions", got)
 	}
 	if got := len(s.state.Finished("", "", 100)); got != 2*len(trio) {
-		t.Errorf("%d tasks are kept, want the sets and the last cells", got)
+		t.Errorf("%d tasks are kept, want the sets and the last parts", got)
 	}
 	s.do(&ChangeStep{ID: "l", Change: UndoStep})
 	s.do(&Submit{ID: "undo", Namespace: "c0", Kind: Restore, Body: UndoBody("l")})

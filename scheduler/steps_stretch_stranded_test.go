@@ -3,16 +3,16 @@ package scheduler
 import "testing"
 
 func TestLastWorkerLeavesInTheFirstRoundOfAStretch(t *testing.T) {
-	returnCell := func(s *stretchScene) {
-		cell := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{cell.ID, cell.Attempt}}})
+	returnPart := func(s *stretchScene) {
+		part := s.state.Head("c1")
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
 	}
-	runCell := func(s *stretchScene) { s.runIn("c0") }
+	runPart := func(s *stretchScene) { s.runIn("c0") }
 	drain := func(s *stretchScene) { s.drain("w") }
 	for name, events := range map[string][]func(*stretchScene){
-		"the draft comes first": {runCell, drain, returnCell},
-		"the draft comes last":  {drain, returnCell, runCell},
-		"the drain comes last":  {runCell, func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(1))}) }, returnCell, drain},
+		"the draft comes first": {runPart, drain, returnPart},
+		"the draft comes last":  {drain, returnPart, runPart},
+		"the drain comes last":  {runPart, func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(1))}) }, returnPart, drain},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlannedEnds(t, func(t *testing.T, s *stretchScene) {

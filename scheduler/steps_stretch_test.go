@@ -18,8 +18,8 @@ func TestEventsThatEndAStretch(t *testing.T) {
 		"the flag is left out":  {func(s *stretchScene) { s.do(loopOf(100, false)) }, Running},
 		"the worker will leave": {func(s *stretchScene) { s.do(&WorkerOffers{"w", s.incarnation, Offer{Ends: s.now + second}}) }, Running},
 		"all vote": {func(s *stretchScene) {
-			for _, cell := range s.heads() {
-				c := s.run(cell)
+			for _, part := range s.heads() {
+				c := s.run(part)
 				c.VotesToStop = true
 				s.do(c)
 			}
@@ -141,7 +141,7 @@ func TestCommandWithoutTheFlagEndsTheStretches(t *testing.T) {
 	})
 }
 
-// The round waits for its first cell here, which a stop takes back in a loop without stretches.
+// The round waits for its first part here, which a stop takes back in a loop without stretches.
 func TestStopBetweenTwoRoundsKeepsTheStretch(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(4)
@@ -157,7 +157,7 @@ func TestStopBetweenTwoRoundsKeepsTheStretch(t *testing.T) {
 func TestFullMemoryEndsAStretch(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.runIn(trio...) // the cells, whose messages would wait for memory
+		s.runIn(trio...) // the parts, whose messages would wait for memory
 		s.do(&SetMemory{Bytes: 1, Node: "n"})
 		s.runUntil(func(x *StepInfo) bool { return x.RunningRound > 5 })
 		s.wantRounds(Running, 5)
@@ -218,7 +218,7 @@ func (s *stretchScene) wantStoreBeforeMessage(options *TaskOptions) {
 	}
 }
 
-func TestMessageWithTheNeedsOfTheCellsRunsOnTheDraft(t *testing.T) {
+func TestMessageWithTheNeedsOfThePartsRunsOnTheDraft(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		loop := s.loopOfMethods(9) // its messages get the architecture of the program as a need
 		loop.Task.Options.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
@@ -295,23 +295,23 @@ func TestLoopThatLosesTheFlagBeforeItsFirstStretchForgetsIt(t *testing.T) {
 }
 
 // A killed process of such a task is no failure.
-func TestAssignmentsInTheGroupNameTheCell(t *testing.T) {
+func TestAssignmentsInTheGroupNameThePart(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		wantCell := func(when, namespace string, want bool) {
+		wantPart := func(when, namespace string, want bool) {
 			t.Helper()
 			if got := s.state.DraftOf(s.state.Head(namespace)).Cell != nil; got != want {
-				t.Errorf("%s, the task in %s names the cell: %t, want %t", when, namespace, got, want)
+				t.Errorf("%s, the task in %s names the part: %t, want %t", when, namespace, got, want)
 			}
 		}
 		s.sendsTo = "outside"
 		s.beginInRound(1)
 		s.runIn(trio...)
 		s.sendsTo = ""
-		wantCell("in an ordinary round", "c0", true)
-		wantCell("in an ordinary round", "outside", false)
+		wantPart("in an ordinary round", "c0", true)
+		wantPart("in an ordinary round", "outside", false)
 		s.runToRound(3)
 		s.do(loopOf(9, false))
-		wantCell("in the last stretch", "c0", true)
+		wantPart("in the last stretch", "c0", true)
 	})
 }
 
@@ -336,7 +336,7 @@ func TestLoopKeepsLendingItsArguments(t *testing.T) {
 		s.runIn(trio...)
 		message := s.state.Head("c0")
 		d := s.state.DraftOf(message)
-		if lends := d.Lender != nil; message.isCell() || lends != (s.state.Level >= x.fromLevel) {
+		if lends := d.Lender != nil; message.isPart() || lends != (s.state.Level >= x.fromLevel) {
 			t.Errorf("task %s gets the arguments: %t", message.ID, lends)
 		}
 		if d.Cell != nil {

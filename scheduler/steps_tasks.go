@@ -9,14 +9,14 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// stepLink makes a task a cell or a message of a step. The step of a live task is always open.
+// stepLink makes a task a part or a message of a step. The step of a live task is always open.
 type stepLink struct {
 	id     string
 	serial uint64
-	wave   uint64 // 0 for a cell, and one more than its sender's for a message
-	sender uint64 // position of the group's last namespace on its way; the own position of a cell
+	wave   uint64 // 0 for a part, and one more than its sender's for a message
+	sender uint64 // position of the group's last namespace on its way; the own position of a part
 	sent   uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
-	rank   uint64 // its first Order in a line, which follows the order of its wave; 0 for a cell
+	rank   uint64 // its first Order in a line, which follows the order of its wave; 0 for a part
 	parent uint64 // the rank of the task that has sent it
 	phase  linkPhase
 	inLoop bool
@@ -55,7 +55,7 @@ func (t *TaskRecord) link() *stepLink {
 	return t.Options.step
 }
 
-func (t *TaskRecord) isCell() bool                 { return t.link() != nil && t.link().wave == 0 }
+func (t *TaskRecord) isPart() bool                 { return t.link() != nil && t.link().wave == 0 }
 func (t *TaskRecord) isWithheld() bool             { return t.link() != nil && t.link().phase == withheld }
 func (t *TaskRecord) isVoid() bool                 { return t.link() != nil && t.link().void }
 func (t *TaskRecord) isOfOtherStep(id string) bool { return t.link() != nil && t.link().id != id }
@@ -103,8 +103,8 @@ func (l taskTable) failedInStep(x *stepRecord, from uint64, limit int) (list []*
 	return list
 }
 
-// cellAllowed checks a client's submission that names a step.
-func (l *stepStore) cellAllowed(c *Submit) Result {
+// partAllowed checks a client's submission that names a step.
+func (l *stepStore) partAllowed(c *Submit) Result {
 	if c.Step == "" {
 		return Result{Code: OK}
 	}
@@ -121,7 +121,7 @@ func (l *stepStore) cellAllowed(c *Submit) Result {
 	switch {
 	case x.undone:
 		return refuse(Conflict, "step %s was undone", x.id)
-	case x.isLoop() || !inGroup || !isOrdinary || c.ID != x.cellID(0, position):
+	case x.isLoop() || !inGroup || !isOrdinary || c.ID != x.partID(0, position):
 		return refuse(Invalid, "task %.200s is not a cell of step %s", c.ID, x.id)
 	}
 	return Result{Code: OK}
@@ -135,7 +135,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		s.steps.reopen(x, s.Clock)
 		x.sealed = false
 		t.options().step = x.newLink(0, uint64(x.positions[t.Namespace]), s.Order+1)
-		s.steps.markForCell(x, x.positions[t.Namespace], s.Level)
+		s.steps.markForPart(x, x.positions[t.Namespace], s.Level)
 	case parent.link() != nil && t.Origin() != "":
 		x := s.steps.of(parent)
 		t.Options.step = x.linkFrom(parent, s.Order+1)
@@ -147,16 +147,16 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 			s.latecomers.keepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
-		mayBeCell := parent.Parent == "" && parent.Namespace != ""
+		mayBePart := parent.Parent == "" && parent.Namespace != ""
 		isForOthers := t.Namespace != "" && t.Namespace != parent.Namespace
-		if mayBeCell && isForOthers && !t.startsLate() {
+		if mayBePart && isForOthers && !t.startsLate() {
 			parent.options().sentUnordered = true
 		}
 	}
 }
 
 // SentUnordered reports whether a client's task outside a recorded step has sent a message to
-// another namespace. If the task is a cell of a step without a record, that message can overtake a cell.
+// another namespace. If the task is a part of a step without a record, that message can overtake a part.
 func (t *TaskRecord) SentUnordered() bool { return t.Options != nil && t.Options.sentUnordered }
 
 func (x *stepRecord) newLink(wave, sender, sent uint64) *stepLink {
@@ -208,7 +208,7 @@ func (l *stepStore) count(t *TaskRecord, by int) {
 	x, k := l.of(t), t.link()
 	x.live += by
 	if k.wave == 0 {
-		x.cells += by
+		x.parts += by
 	}
 	if k.phase == admitted {
 		x.admitted += by
@@ -217,7 +217,7 @@ func (l *stepStore) count(t *TaskRecord, by int) {
 	case k.inLoop:
 		addToCount(x.inWave, k.wave, by)
 	case k.wave == 0:
-		addToCount(l.cellsIn, t.Namespace, by)
+		addToCount(l.partsIn, t.Namespace, by)
 	}
 }
 
@@ -262,7 +262,7 @@ func (l *stepStore) enterStep(t *TaskRecord, now int64) {
 	}
 	l.count(t, 1)
 	x.shared = x.shared || t.By != x.by
-	if t.isCell() {
+	if t.isPart() {
 		x.expect(x.positions[t.Namespace], false)
 	}
 	l.stepEvent(t, now)
@@ -274,7 +274,7 @@ func (l *stepStore) stepEvent(t *TaskRecord, now int64) {
 	if x == nil {
 		return
 	}
-	if len(x.held) > 0 && t.isCell() && !x.isLoop() {
+	if len(x.held) > 0 && t.isPart() && !x.isLoop() {
 		x.gates = append(x.gates, x.positions[t.Namespace])
 	}
 	l.changed(x, now)
@@ -290,7 +290,7 @@ func (s *State) leaveStep(t *TaskRecord) {
 	k.phase = arriving
 	s.steps.stepEvent(t, s.Clock)
 	s.steps.leaveStretch(x, t, s.Clock)
-	if k.inLoop && !t.isCell() && t.State == Succeeded {
+	if k.inLoop && !t.isPart() && t.State == Succeeded {
 		s.steps.counts.Messages++
 	}
 	position, inGroup := x.positions[t.Namespace]
@@ -304,11 +304,11 @@ func (s *State) leaveStep(t *TaskRecord) {
 	case t.isSpentMessage():
 		t.Options.Keep = MinKeep
 	case x.isLoop() || !inGroup || t.State != Succeeded:
-	case t.isCell():
-		x.parts[position] |= cellSucceeded
-	case x.parts[position]&cellSucceeded == 0:
-		if cell := s.tasks.byID[x.cellID(0, position)]; cell == nil || cell.Order > t.Order { // an older cell has waited for it
-			x.parts[position] |= cellOvertaken
+	case t.isPart():
+		x.members[position] |= partSucceeded
+	case x.members[position]&partSucceeded == 0:
+		if part := s.tasks.byID[x.partID(0, position)]; part == nil || part.Order > t.Order { // an older part has waited for it
+			x.members[position] |= partOvertaken
 		}
 	}
 }

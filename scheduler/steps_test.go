@@ -42,7 +42,7 @@ func (s *scene) wantLog(name, want string) {
 	}
 }
 
-func (s *scene) cell(step string, position int) {
+func (s *scene) part(step string, position int) {
 	s.t.Helper()
 	s.do(&Submit{ID: fmt.Sprint(step, "-", position), Namespace: trio[position], Kind: Run, Body: []byte(step), Step: step})
 }
@@ -78,26 +78,26 @@ func TestStepsNeedTheLevel(t *testing.T) {
 	s.refused(&ChangeStep{ID: "a", Change: SealStep}, Invalid, "feature level 9")
 }
 
-func TestMessageWaitsForItsCell(t *testing.T) {
+func TestMessageWaitsForItsPart(t *testing.T) {
 	for name, x := range map[string]struct {
 		event func(*scene)
 		want  string
 	}{
-		"the cell comes":   {func(s *scene) { s.cell("a", 1) }, "> a ac0"},
+		"the part comes":   {func(s *scene) { s.part("a", 1) }, "> a ac0"},
 		"the client seals": {func(s *scene) { s.do(&ChangeStep{ID: "a", Change: SealStep}) }, "> ac0"},
 		"the client dies":  {func(s *scene) { s.wait(s.state.NextDeadline() - s.now) }, "> ac0"},
-		"the cell waits for it": {func(s *scene) {
-			s.cell("a", 1)
+		"the part waits for it": {func(s *scene) {
+			s.part("a", 1)
 			s.end("a-1", Blocked)
-			if hasCell, _ := s.state.StepsIn("c1"); !hasCell {
-				s.t.Error("a reader does not learn of the blocked cell")
+			if hasPart, _ := s.state.StepsIn("c1"); !hasPart {
+				s.t.Error("a reader does not learn of the blocked part")
 			}
 		}, "> ac0 a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStepScene(t)
 			s.do(&OpenStep{ID: "a", Group: trio})
-			s.cell("a", 0)
+			s.part("a", 0)
 			s.do(s.logReport("a-0", "c1"))
 			s.reload()
 			s.wantState("a-0/0", Queued)
@@ -105,7 +105,7 @@ func TestMessageWaitsForItsCell(t *testing.T) {
 			s.runHeads()
 			s.wantLog("c1", x.want)
 			if got := s.state.StepDetails("a", nil).Overtaken; (len(got) == 1) != (x.want == "> ac0") {
-				t.Errorf("the overtaken cells are %v", got)
+				t.Errorf("the overtaken parts are %v", got)
 			}
 		})
 	}
@@ -118,8 +118,8 @@ func TestUndoOfManySteps(t *testing.T) {
 		id := fmt.Sprint("s", i)
 		before = append(before, s.logOf("c0"))
 		s.do(&OpenStep{ID: id, Group: trio[:2]})
-		s.cell(id, 0)
-		s.do(s.logReport(id+"-0", append(slices.Repeat(trio[:1], 2*HistoryVersions), "c1")...)) // c1 never gets its cell
+		s.part(id, 0)
+		s.do(s.logReport(id+"-0", append(slices.Repeat(trio[:1], 2*HistoryVersions), "c1")...)) // c1 never gets its part
 		s.end(id+"-0/0", Permanent)
 		s.runHeads()
 	}
@@ -141,7 +141,7 @@ func loopOf(rounds uint64, resume bool) *OpenStep {
 	return &OpenStep{ID: "l", Group: trio, Rounds: rounds, Resume: resume, Task: &Submit{Kind: Run, Body: []byte("x"), Timeout: 7}}
 }
 
-// roundReport lets each cell send to all namespaces, and each of these messages to c0.
+// roundReport lets each part send to all namespaces, and each of these messages to c0.
 func (s *scene) roundReport(t *TaskRecord) *Complete {
 	if t.Timeout != 7 {
 		s.t.Fatalf("task %s lacks the timeout of its loop", t.ID)
@@ -236,14 +236,14 @@ func TestFailedLoopStaysUntilItsRemoval(t *testing.T) {
 	failed := s.heads()[0].ID
 	s.end(failed, Permanent)
 	s.refused(&ChangeStep{ID: "l", Change: RemoveStep}, Conflict, "still runs")
-	for _, cell := range s.heads() {
-		s.do(s.roundReport(cell))
+	for _, part := range s.heads() {
+		s.do(s.roundReport(part))
 	}
 	s.wait(2 * MaxKeep)
 	s.refused(&RemoveTask{ID: failed}, Conflict, "cannot continue without")
 	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
 	if s.state.Task(failed) != nil || len(s.state.tasks.byID)+len(s.state.Loops(nil)) > 0 {
-		t.Error("a part of the loop is left")
+		t.Error("something of the loop is left")
 	}
 }
 
@@ -314,7 +314,7 @@ func TestWatchedMessageIsUnheard(t *testing.T) {
 	for _, watched := range []bool{false, true} {
 		s := newStepScene(t)
 		s.do(&OpenStep{ID: "a", Group: trio, Watched: watched})
-		s.cell("a", 0)
+		s.part("a", 0)
 		s.do(s.logReport("a-0", "c0"))
 		s.end("a-0/0", Permanent)
 		if got := s.state.Task("a-0/0").Hearing(); got != source.Unheard {
@@ -323,14 +323,14 @@ func TestWatchedMessageIsUnheard(t *testing.T) {
 	}
 }
 
-func TestWithheldMessagesLeaveSpaceForTheirCell(t *testing.T) {
+func TestWithheldMessagesLeaveSpaceForTheirPart(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&OpenStep{ID: "a", Group: trio})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
 	s.do(&SetMemory{Bytes: s.state.memoryUsed() / 3, Node: "n"})
 	s.refused(&Submit{ID: "other", Namespace: "c1", Kind: Run}, Limit, "")
-	s.cell("a", 1)
+	s.part("a", 1)
 	if s.state.Namespace("c1").Queue() > 10 {
 		t.Error("one entry has admitted more than a portion")
 	}
@@ -351,7 +351,7 @@ func TestTrailHoldsAndReleasesChunks(t *testing.T) {
 	}
 	for _, id := range []string{"a", "b", "c"} {
 		s.do(&OpenStep{ID: id, Group: trio[:1]})
-		s.cell(id, 0)
+		s.part(id, 0)
 		write(id+"-0", id, slices.Repeat(trio[:1], HistoryVersions+1)...)
 		for i := range HistoryVersions + 1 {
 			write(fmt.Sprint(id, "-0/", i), fmt.Sprint(id, i))

@@ -177,14 +177,14 @@ func (s *State) followOwnRemoval(t *TaskRecord) {
 		return
 	}
 	if s.namespaces.wasReset(x, position) {
-		x.parts[position] |= partReset
+		x.members[position] |= memberReset
 	}
-	x.parts[position] &^= partChanged
-	x.parts[position] |= partRemoved
+	x.members[position] &^= memberChanged
+	x.members[position] |= memberRemoved
 }
 
 // onlyImports reports whether a delta only adds imports, as `import "fmt"; fmt.Println(x)` does.
-// Such a look is no work. It becomes a part of the newest step, and is undone with it.
+// Such a look is no work. It joins the newest step, and is undone with it.
 func (d *namespaceStore) onlyImports(n *NamespaceRecord, c *Delta) bool {
 	isWork := func(it Item) bool { return !strings.HasPrefix(it.Key, "i/") && it.Key != "h/engine" }
 	return len(c.Delete) == 0 && !slices.ContainsFunc(c.Put, isWork) && d.newItems(n, c) == uint64(len(c.Put))
@@ -197,14 +197,14 @@ func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord, t *Task
 	if !inGroup {
 		return false
 	}
-	if x.parts[position]&partChanged != 0 {
+	if x.members[position]&memberChanged != 0 {
 		if !n.hasTrail || l.since > x.lastChange {
-			x.parts[position] |= partReset
+			x.members[position] |= memberReset
 		}
 		s.namespaces.joinRepairs(l, n, x)
 		return l.newest().serial == x.serial
 	}
-	x.parts[position] |= partChanged
+	x.members[position] |= memberChanged
 	x.lastChange = s.Order
 	if !n.hasTrail {
 		l.since = s.Order
@@ -376,24 +376,24 @@ func (s *State) finishUndo(n *NamespaceRecord, t *TaskRecord) {
 	s.namespaces.putTrail(n, l)
 	s.steps.reopen(x, s.Clock)
 	x.sealed = false
-	x.parts[x.positions[n.Name]] &^= partChanged
+	x.members[x.positions[n.Name]] &^= memberChanged
 }
 
 // wasReset reports whether a namespace of the group was set, restored or removed after the step had changed it.
 func (d *namespaceStore) wasReset(x *stepRecord, position int) bool {
-	flags, n := x.parts[position], d.getOrEmpty(x.group[position])
-	if flags&partChanged == 0 {
-		return flags&partRemoved != 0 && flags&partReset != 0
+	flags, n := x.members[position], d.getOrEmpty(x.group[position])
+	if flags&memberChanged == 0 {
+		return flags&memberRemoved != 0 && flags&memberReset != 0
 	}
-	return flags&partReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
+	return flags&memberReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
 }
 
 // markResets stores the results of wasReset before a step continues. Its first change of another
 // namespace would raise lastChange, and hide a set after which another step has begun a new trail.
 func (d *namespaceStore) markResets(x *stepRecord) {
-	for position := range x.parts {
+	for position := range x.members {
 		if d.wasReset(x, position) {
-			x.parts[position] |= partReset
+			x.members[position] |= memberReset
 		}
 	}
 }

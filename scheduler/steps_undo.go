@@ -32,7 +32,7 @@ func (x *stepRecord) has(name string) bool {
 // A message of an earlier level has no record of that. If its sender has expired too, it stays.
 func (x *stepRecord) senderStays(t *TaskRecord, tasks taskTable) bool {
 	switch {
-	case t.isCell():
+	case t.isPart():
 		return false
 	case t.sending().knowsSender():
 		return t.sending().stays

@@ -6,24 +6,24 @@ import (
 	"farm/internal/resources"
 )
 
-// payThroughBank lets a cell in c0 send to the bank, which sends to a supplier twice, and to c0.
-// The cell's own second message fails, and so does the first one of the bank.
-func (s *scene) payThroughBank(cell string) {
-	s.do(s.logReport(cell, "bank", "other"))
-	report := s.logReport(cell+"/0", "supplier", "supplier", "c0")
+// payThroughBank lets a part in c0 send to the bank, which sends to a supplier twice, and to c0.
+// The part's own second message fails, and so does the first one of the bank.
+func (s *scene) payThroughBank(part string) {
+	s.do(s.logReport(part, "bank", "other"))
+	report := s.logReport(part+"/0", "supplier", "supplier", "c0")
 	for _, c := range report.Submits[1:] {
 		c.Options = &TaskOptions{Queue: "paused"}
 	}
 	s.do(&SetQueue{Name: "paused", Paused: new(true)})
 	s.do(report)
-	s.end(cell+"/1", Permanent)
+	s.end(part+"/1", Permanent)
 }
 
 func TestUndoKeepsTheMessagesOfSendersThatStay(t *testing.T) {
 	for name, open := range map[string]func(*scene){
 		"a step": func(s *scene) {
 			s.do(&OpenStep{ID: "a", Group: trio[:1]})
-			s.cell("a", 0)
+			s.part("a", 0)
 		},
 		"a loop": func(s *scene) {
 			s.do(&OpenStep{ID: "a", Group: trio[:1], Rounds: 2, Task: &Submit{Kind: Run, Body: []byte("a")}})
@@ -32,9 +32,9 @@ func TestUndoKeepsTheMessagesOfSendersThatStay(t *testing.T) {
 		for _, level := range []uint64{recordedSteps, keptMessages} { // at which the messages are sent
 			s := newSceneOfLevel(t, level)
 			open(s)
-			cell := s.state.Head("c0").ID
-			s.payThroughBank(cell)
-			if credit := s.state.Task(cell + "/0/0"); credit.State == Running { // the failed loop withholds it
+			part := s.state.Head("c0").ID
+			s.payThroughBank(part)
+			if credit := s.state.Task(part + "/0/0"); credit.State == Running { // the failed loop withholds it
 				s.end(credit.ID, Permanent)
 			} else {
 				s.do(&Cancel{ID: credit.ID})
@@ -46,14 +46,14 @@ func TestUndoKeepsTheMessagesOfSendersThatStay(t *testing.T) {
 			if x := s.state.StepInfo("a", nil); x.Removed != 1 || x.Kept != 3 {
 				t.Errorf("%s of level %d: %d messages are removed and %d kept, want 1 and 3", name, level, x.Removed, x.Kept)
 			}
-			s.refused(&Retry{ID: cell + "/1"}, NotFound, "")
+			s.refused(&Retry{ID: part + "/1"}, NotFound, "")
 			s.do(&SetQueue{Name: "paused", Paused: new(false)})
 			s.runAll()
 			s.wantLog("c0", ">")
-			s.wantState(cell+"/0/2", Failed)
+			s.wantState(part+"/0/2", Failed)
 			s.wantLog("supplier", " ac0bank")
-			s.do(&Retry{ID: cell + "/0/0"})
-			s.do(&Retry{ID: cell + "/0/2"})
+			s.do(&Retry{ID: part + "/0/0"})
+			s.do(&Retry{ID: part + "/0/2"})
 			s.runAll()
 			s.wantLog("c0", "> ac0bank")
 			s.wantLog("supplier", " ac0bank ac0bank")
@@ -64,7 +64,7 @@ func TestUndoKeepsTheMessagesOfSendersThatStay(t *testing.T) {
 func TestUndoOfLevel9RemovesAllMessages(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&OpenStep{ID: "a", Group: trio[:1]})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.payThroughBank("a-0")
 	s.end("a-0/0/0", Permanent)
 	s.do(&ChangeStep{ID: "a", Change: UndoStep})
@@ -80,7 +80,7 @@ func TestResumedMessageKeepsItsOwnResources(t *testing.T) {
 	for level, wantLicences := range map[uint64]uint32{recordedSteps: 0, keptResources: 1} {
 		s := newSceneOfLevel(t, level)
 		s.do(&OpenStep{ID: "a", Group: trio[:1]})
-		s.cell("a", 0)
+		s.part("a", 0)
 		report := s.logReport("a-0", "solver")
 		licence := resources.Amounts{Counted: map[string]uint32{"licence": 1}}
 		report.Submits[0].Options = &TaskOptions{Requires: &Requirements{Amounts: licence}}

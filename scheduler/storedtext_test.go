@@ -87,7 +87,7 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 }
 
 // bodiesOfRows returns the code that a call through a row can reach. A method of the interface row
-// leads to that of rules, and a column leads to its cells in all rows.
+// leads to that of rules, and a column leads to its functions in all rows.
 func (s *sources) bodiesOfRows(info *types.Info) map[types.Object][]ast.Node {
 	bodies := map[types.Object][]ast.Node{}
 	for _, f := range s.files {
@@ -103,9 +103,9 @@ func (s *sources) bodiesOfRows(info *types.Info) map[types.Object][]ast.Node {
 				continue
 			}
 			for _, element := range literal.Elts {
-				cell := element.(*ast.KeyValueExpr)
-				column := declared(info.Uses[cell.Key.(*ast.Ident)])
-				bodies[column] = append(bodies[column], cell.Value)
+				pair := element.(*ast.KeyValueExpr)
+				column := declared(info.Uses[pair.Key.(*ast.Ident)])
+				bodies[column] = append(bodies[column], pair.Value)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func TestStateGainsNoMethods(t *testing.T) {
 }
 
 // actsAsMethodOfState reports whether a function has the receiver State, or takes a
-// State instead. The generic cells of rows do not count, because a method cannot be generic.
+// State instead. The generic functions in rows do not count, because a method cannot be generic.
 func actsAsMethodOfState(fn *ast.FuncDecl) bool {
 	if fn.Recv != nil {
 		return mentionsState(fn.Recv)

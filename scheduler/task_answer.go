@@ -65,7 +65,7 @@ func (t *TaskRecord) Hearing() source.Hearing {
 }
 
 func (t *TaskRecord) hearingOf(kind source.Failure) source.Hearing {
-	isCallOfLoop := t.isCell() && t.link().inLoop && t.Source() == source.Call
+	isCallOfLoop := t.isPart() && t.link().inLoop && t.Source() == source.Call
 	if isCallOfLoop { // the farm has made the call, so no client can have repeated it
 		return source.Unheard
 	}

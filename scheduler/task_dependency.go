@@ -291,7 +291,7 @@ func (s *State) stopWaiting(t *TaskRecord) {
 	}
 	if t.isLatecomer() {
 		s.latecomers.remove(t)
-		s.steps.countLateCell(t, -1)
+		s.steps.countLatePart(t, -1)
 	}
 	s.latecomers.leaveRoute(t)
 }

@@ -9,17 +9,17 @@ import (
 // the level orderedMessages on, such a task becomes a latecomer: it also waits outside the lines,
 // until the messages that it must not pass have entered theirs.
 //
-// Suppose that a sends the price 100 to b, and the step withholds it until b's cell has come. Then a
+// Suppose that a sends the price 100 to b, and the step withholds it until b's part has come. Then a
 // sends 200, in another step or in none. That message follows, or b would end with the older price.
 // A client then submits a cell that reads the price. It follows too, because without the withholding
 // it would have run behind both messages. So a task that would enter a line follows:
 //
 //   - an earlier withheld message on its route, that is, with the same sender and receiver;
 //   - an earlier withheld message that is due: only the next portion, or the end of the receiver's
-//     cell, keeps it out of that line;
+//     part, keeps it out of that line;
 //   - an earlier latecomer for that line.
 //
-// A cell takes the place of the first message that waits for it. So it is ahead of all latecomers of
+// A part takes the place of the first message that waits for it. So it is ahead of all latecomers of
 // that message, and no cycle can form.
 //
 // A loop can withhold a message for hours, and after a failure until its repair, which may need the
@@ -188,15 +188,15 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 		if x.firstHeld(position).link().sent >= place {
 			return false
 		}
-		cell := s.tasks.byID[x.cellID(0, position)]
-		isTransactionInLines := s.steps.of(cell) == x && len(cell.places) > 0
-		return isTransactionInLines || s.cellAdmits(x, position)
+		part := s.tasks.byID[x.partID(0, position)]
+		isTransactionInLines := s.steps.of(part) == x && len(part.places) > 0
+		return isTransactionInLines || s.partAdmits(x, position)
 	})
 }
 
 // placeOf returns the place that a task which is not withheld would have among the latecomers.
 func (l *stepStore) placeOf(t *TaskRecord) uint64 {
-	if x := l.of(t); x != nil && t.isCell() && !x.isLoop() {
+	if x := l.of(t); x != nil && t.isPart() && !x.isLoop() {
 		if first := x.firstHeld(x.gateOf(t)); first != nil {
 			return min(first.link().sent, t.Order)
 		}
@@ -229,15 +229,15 @@ func (s *State) follow(t *TaskRecord, place uint64) {
 	}
 	t.Options.sending.place = place
 	s.latecomers.add(t)
-	s.steps.countLateCell(t, 1)
+	s.steps.countLatePart(t, 1)
 	s.steps.stepEvent(t, s.Clock)
 	s.touch(t)
 }
 
-// countLateCell adds by to stepRecord.lateCells if a latecomer is the cell of a plain step.
-func (l *stepStore) countLateCell(t *TaskRecord, by int) {
-	if t.isCell() && !t.link().inLoop {
-		l.of(t).lateCells += by
+// countLatePart adds by to stepRecord.lateParts if a latecomer is the part of a plain step.
+func (l *stepStore) countLatePart(t *TaskRecord, by int) {
+	if t.isPart() && !t.link().inLoop {
+		l.of(t).lateParts += by
 	}
 }
 

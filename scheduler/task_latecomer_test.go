@@ -36,13 +36,13 @@ func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
 	for level, want := range map[uint64]string{recordedSteps: "> bc0 read a ac0", orderedMessages: "> a ac0 bc0 read"} {
 		s := newSceneOfLevel(t, level)
 		s.do(&OpenStep{ID: "a", Group: trio})
-		s.cell("a", 0)
+		s.part("a", 0)
 		s.do(s.logReport("a-0", "c1"))
 		s.call("b", "c0")
 		s.do(s.logReport("b", "c1"))
 		s.call("read", "c1")
 		s.runAll()
-		s.cell("a", 1)
+		s.part("a", 1)
 		s.runAll()
 		s.wantLog("c1", want)
 	}
@@ -51,7 +51,7 @@ func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
 func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	s.do(&OpenStep{ID: "a", Group: trio})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
 	s.call("b", "c2")
 	s.do(s.logReport("b", "c1"))
@@ -60,22 +60,22 @@ func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
 	s.wantLog("c1", "> bc2 read")
 }
 
-// Each step has a cell behind a message for which the other step's client has submitted no cell.
+// Each step has a part behind a message for which the other step's client has submitted no part.
 func TestStepsOfDeadClientsDoNotWaitForEachOther(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	for step, receiver := range []string{"c1", "c2"} {
 		id := fmt.Sprint("s", step)
 		s.do(&OpenStep{ID: id, Group: trio})
-		s.cell(id, 0)
+		s.part(id, 0)
 		s.do(s.logReport(id+"-0", receiver))
 	}
 	s.call("b", "c0")
 	s.do(s.logReport("b", "c1", "c2"))
-	s.cell("s0", 2)
-	s.cell("s1", 1)
+	s.part("s0", 2)
+	s.part("s1", 1)
 	s.runAll()
 	s.wantLog("c1", ">")
-	for range 2 { // the end of the first wait lets the cell of the second step run
+	for range 2 { // the end of the first wait lets the part of the second step run
 		s.wait(clientPatience)
 		s.runAll()
 	}
@@ -93,7 +93,7 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 		},
 		"the next step": func(s *scene) {
 			s.do(&OpenStep{ID: "b", Group: trio})
-			s.cell("b", 1)
+			s.part("b", 1)
 		},
 	}
 	for name, next := range nexts {
@@ -105,9 +105,9 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 				}
 				s.smallPortion()
 				s.do(&OpenStep{ID: "a", Group: trio[:2]})
-				s.cell("a", 0)
+				s.part("a", 0)
 				s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, messages)...))
-				s.cell("a", 1)
+				s.part("a", 1)
 				s.do(s.logReport("a-1"))
 				s.state.Step(&RaiseLevel{orderedMessages})
 				next(s)
@@ -121,7 +121,7 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 func TestSetFollowsTheMessagesBehindATransaction(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	s.do(&OpenStep{ID: "a", Group: trio[:2]})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(&Submit{ID: "a-1", Namespace: "c1", Kind: Run, Step: "a", Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "c2"}}}}})
 	s.do(s.logReport("a-0", "c1"))
 	s.setLog("reset", "c1")
@@ -135,15 +135,15 @@ func TestSetFollowsTheMessagesBehindATransaction(t *testing.T) {
 func TestMessageBehindAFailedLoopLeavesItsReceiverFree(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	s.do(loopOf(1, false))
-	cells := s.heads()
-	s.do(s.logReport(cells[0].ID, "c1"))
-	s.end(cells[1].ID, Permanent)
+	parts := s.heads()
+	s.do(s.logReport(parts[0].ID, "c1"))
+	s.end(parts[1].ID, Permanent)
 	s.call("b", "c0")
 	s.do(s.logReport("b", "c1"))
 	s.call("repair", "c1")
 	s.runAll()
 	s.wantLog("c1", "> repair")
-	if got, want := s.state.WaitsFor(s.state.Task("b/0")), cells[0].ID+"/0"; !strings.Contains(got, want) {
+	if got, want := s.state.WaitsFor(s.state.Task("b/0")), parts[0].ID+"/0"; !strings.Contains(got, want) {
 		t.Errorf("the later message waits for %q, want %s", got, want)
 	}
 	s.do(loopOf(1, true))
@@ -151,14 +151,14 @@ func TestMessageBehindAFailedLoopLeavesItsReceiverFree(t *testing.T) {
 	s.wantLog("c1", "> repair x xc0 bc0")
 }
 
-// Steps whose cells come late, a loop and single tasks send numbered messages. Each route must keep
+// Steps whose parts come late, a loop and single tasks send numbered messages. Each route must keep
 // their order, all work must end, and a restarted replica must agree after each command.
 func TestRoutesKeepTheirOrder(t *testing.T) {
 	for seed := range uint64(12) {
 		s, rnd := newSceneOfLevel(t, orderedMessages), rand.New(rand.NewPCG(seed, 1))
 		s.do(&SetMemory{Bytes: 400_000 << (seed % 2 * 10), Node: "n"})
 		h := routeHistory{scene: s, rnd: rnd, received: map[route]int{}}
-		for i := 0; i < 80 || len(s.state.tasks.byID)+len(h.cells) > 0; i++ {
+		for i := 0; i < 80 || len(s.state.tasks.byID)+len(h.parts) > 0; i++ {
 			if i == 3000 {
 				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks.byID))
 			}
@@ -183,7 +183,7 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 type routeHistory struct {
 	*scene
 	rnd      *rand.Rand
-	cells    []*Submit // that their clients have yet to submit
+	parts    []*Submit // that their clients have yet to submit
 	sent     int
 	received map[route]int // the highest number
 	err      error
@@ -196,15 +196,15 @@ func (h *routeHistory) next(i int, addsWork bool) Command {
 		return loopOf(3, false)
 	case addsWork && n < 2:
 		for position, name := range trio {
-			h.cells = append(h.cells, &Submit{ID: fmt.Sprint(id, "-", position), Namespace: name, Kind: Run, Step: id})
+			h.parts = append(h.parts, &Submit{ID: fmt.Sprint(id, "-", position), Namespace: name, Kind: Run, Step: id})
 		}
 		return &OpenStep{ID: id, Group: trio}
 	case addsWork && n < 4:
 		return &Submit{ID: id, Namespace: trio[h.rnd.IntN(3)], Kind: Run}
-	case len(h.cells) > 0 && n < 8:
-		at := h.rnd.IntN(len(h.cells))
-		c := h.cells[at]
-		h.cells = slices.Delete(h.cells, at, at+1)
+	case len(h.parts) > 0 && n < 8:
+		at := h.rnd.IntN(len(h.parts))
+		c := h.parts[at]
+		h.parts = slices.Delete(h.parts, at, at+1)
 		return c
 	case len(heads) > 0:
 		return h.finish(heads[h.rnd.IntN(len(heads))])
@@ -233,18 +233,18 @@ func (h *routeHistory) finish(t *TaskRecord) *Complete {
 }
 
 // A retried message keeps its old number in its step. With that number as its place, it would stand
-// before a cell whose message it must follow.
-func TestRetriedMessageStaysBehindTheCellOfAnotherStep(t *testing.T) {
+// before a part whose message it must follow.
+func TestRetriedMessageStaysBehindThePartOfAnotherStep(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	for _, step := range []string{"a", "b"} {
 		s.do(&OpenStep{ID: step, Group: trio[:2]})
-		s.cell(step, 0)
+		s.part(step, 0)
 		s.do(s.logReport(step+"-0", "c1"))
 	}
 	s.do(&Cancel{ID: "a-0/0"})
 	s.do(&Retry{ID: "a-0/0"})
-	s.cell("a", 1)
-	s.cell("b", 1)
+	s.part("a", 1)
+	s.part("b", 1)
 	s.runAll()
 	s.wantLog("c1", "> a b bc0 ac0")
 }
@@ -252,11 +252,11 @@ func TestRetriedMessageStaysBehindTheCellOfAnotherStep(t *testing.T) {
 func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	s.do(&OpenStep{ID: "a", Group: trio[:2]})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
 	s.do(&Cancel{ID: "a-0/0"})
 	s.do(&Retry{ID: "a-0/0"})
-	s.cell("a", 1)
+	s.part("a", 1)
 	s.runAll()
 	s.wantLog("c1", "> a ac0")
 }
@@ -265,7 +265,7 @@ func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
 func latecomerScene(t *testing.T) *scene {
 	s := newSceneOfLevel(t, orderedMessages)
 	s.do(&OpenStep{ID: "a", Group: trio})
-	s.cell("a", 0)
+	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
 	s.call("b", "c0")
 	s.do(s.logReport("b", "c1"))
@@ -292,7 +292,7 @@ func TestLatecomersCannotOverfillTheMemory(t *testing.T) {
 				t.Fatalf("tasks of kind %v take %d of %d bytes", kind, used, limit)
 			}
 		}
-		s.cell("a", 1) // it must still fit, because it frees the others
+		s.part("a", 1) // it must still fit, because it frees the others
 	}
 }
 
@@ -300,11 +300,11 @@ func TestLatecomersCannotOverfillTheMemory(t *testing.T) {
 func TestUndoNoticesAMessageThatWaitsForTheLoop(t *testing.T) {
 	s := newSceneOfLevel(t, orderedMessages)
 	s.do(&OpenStep{ID: "l", Group: trio[:2], Rounds: 1, Task: &Submit{Kind: Run}})
-	cells := s.heads()
-	s.do(s.logReport(cells[0].ID, "bank", "other"))
-	s.do(s.logReport(cells[1].ID))
-	s.do(s.logReport(cells[0].ID+"/0", "c1"))
-	s.end(cells[0].ID+"/1", Permanent)
+	parts := s.heads()
+	s.do(s.logReport(parts[0].ID, "bank", "other"))
+	s.do(s.logReport(parts[1].ID))
+	s.do(s.logReport(parts[0].ID+"/0", "c1"))
+	s.end(parts[0].ID+"/1", Permanent)
 	s.call("b", "bank")
 	s.do(s.logReport("b", "c1"))
 	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c1: it has unfinished tasks")

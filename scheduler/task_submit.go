@@ -30,7 +30,7 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
-	if r := firstRefusal(s.steps.cellAllowed(c), s.deployments.ownCodeAllowed(c)); r.Code != OK {
+	if r := firstRefusal(s.steps.partAllowed(c), s.deployments.ownCodeAllowed(c)); r.Code != OK {
 		return r
 	}
 	c = s.withProgram(c, nil)

@@ -6,7 +6,7 @@ import "fmt"
 
 func mayServe[C Command](C) Right { return MayWork | MayCompute }
 
-// reviewWorkers is the cell review of a command that can change which tasks have a worker.
+// reviewWorkers fills the column "review" for a command that can change which tasks have a worker.
 func reviewWorkers[C Command](s *State, _ C) { s.reviewServed() }
 
 // reportRules is the row of the commands that belong to a running attempt. Its subtasks are checked

@@ -399,7 +399,7 @@ type Info struct {
 
 	encoded []byte // exact result of a call with encoded arguments
 
-	sentUnordered bool // see cellTimes
+	sentUnordered bool // see partTimes
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.

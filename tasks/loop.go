@@ -30,7 +30,7 @@ type Loop struct {
 	Cells, Messages  int    // unfinished tasks of the current round
 	Problem          string // the reason why it does not continue, or empty
 	Started, Changed time.Time
-	// Failed has up to 100 failed or cancelled cells and messages, each with a *TaskError.
+	// Failed has up to 100 failed or cancelled parts and messages, each with a *TaskError.
 	Failed []*NamespaceError
 	// Warnings name the variables in its namespaces that other work has changed since the loop began. At feature level 10,
 	// they name only the variables that the loop has changed too, and below it the namespaces that were set, restored or removed.
@@ -38,7 +38,7 @@ type Loop struct {
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks. Like the following
 	// fields, it needs feature level 10.
 	RoundWarnings []string
-	// Value is the newest value of the first namespace's cell, or empty. It is JSON, unless it is cut
+	// Value is the newest value of the first namespace's part, or empty. It is JSON, unless it is cut
 	// after 100 bytes or JSON cannot represent it. See also Client.LoopValues.
 	Value      string
 	ValueRound int
@@ -358,7 +358,7 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 	return x
 }
 
-// deliverRound passes on the cells of the last round of a loop that has succeeded, or its failed cells.
+// deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed parts.
 func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(string, *Info, error)) (err error) {
 	var parts []*stepPart
 	for i, id := range x.Tasks {
@@ -371,7 +371,7 @@ func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(stri
 	s.options.Result = func(namespace string, info *Info, readErr error) {
 		if info != nil {
 			result(namespace, info, info.Err())
-		} else if !errors.Is(readErr, ErrNotFound) { // a loop is kept for longer than its cells
+		} else if !errors.Is(readErr, ErrNotFound) { // a loop is kept for longer than its parts
 			err = readErr
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"farm/tasks/internal/job/deliver"
 )
 
-// LoopFiles writes the files that the cells of a loop with Task.KeepFiles create. Create it with
+// LoopFiles writes the files that the parts of a loop with Task.KeepFiles create. Create it with
 // Client.LoopFiles. It is not safe for concurrent use.
 type LoopFiles struct {
 	// Flat puts the files into the folder itself, and not into a folder for each namespace. It suits
@@ -118,7 +118,7 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 			f.memo.Record(first, f.next)
 		}
 		f.reportReceived(ctx, x.Journal)
-		// If the level has risen in the last round, the journal has only the cells that ended later.
+		// If the level has risen in the last round, the journal has only the parts that ended later.
 		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
 		case isGone && asksAgain: // the files may have given way meanwhile
@@ -184,18 +184,18 @@ func (f *LoopFiles) reportReceived(ctx context.Context, page *api.LoopJournal) {
 	f.isDenied = errors.Is(err, ErrDenied)
 }
 
-// isBetweenRounds reports whether the newest cells of a loop are those of its last completed round.
+// isBetweenRounds reports whether the newest parts of a loop are those of its last completed round.
 func isBetweenRounds(x *api.Step) bool {
 	hasEnded := State(x.State) == Succeeded || State(x.State) == Cancelled
-	hasLaterCells := x.Cells > 0 || x.RunningRound > x.Done
-	return hasEnded && !x.Undone && x.Done > 0 && !hasLaterCells
+	hasLaterParts := x.Cells > 0 || x.RunningRound > x.Done
+	return hasEnded && !x.Undone && x.Done > 0 && !hasLaterParts
 }
 
-// saveLastRound writes the files that the cells of a loop's last round hold themselves. If the farm
-// still has all these cells, that round does not count as missing.
+// saveLastRound writes the files that the parts of a loop's last round hold themselves. If the farm
+// still has all these parts, that round does not count as missing.
 func (f *LoopFiles) saveLastRound(ctx context.Context, x *api.Step) (err error) {
 	if isBetweenRounds(x) && f.last != x.Done {
-		if err = f.saveCells(ctx); err != nil {
+		if err = f.saveParts(ctx); err != nil {
 			return fmt.Errorf("files of loop %s: %w", f.id, err)
 		}
 	}
@@ -205,26 +205,26 @@ func (f *LoopFiles) saveLastRound(ctx context.Context, x *api.Step) (err error) 
 	return nil
 }
 
-func (f *LoopFiles) saveCells(ctx context.Context) error {
+func (f *LoopFiles) saveParts(ctx context.Context) error {
 	x, err := f.c.findLoop(ctx, f.id, true)
 	if err != nil || !isBetweenRounds(x) { // it can have continued meanwhile
 		return err
 	}
 	found := 0
 	for i, id := range x.Tasks {
-		cell, err := f.c.findTask(ctx, id)
+		part, err := f.c.findTask(ctx, id)
 		if err != nil {
 			return err
 		}
-		if State(cell.GetState()) != Succeeded { // a loop is kept for longer than its cells
+		if State(part.GetState()) != Succeeded { // a loop is kept for longer than its parts
 			continue
 		}
 		found++
-		if cell.Files == nil {
+		if part.Files == nil {
 			continue
 		}
 		namespace := x.Namespaces[i]
-		list := []*api.LoopFiles{{Round: x.Done, Namespace: namespace, Files: cell.Files}}
+		list := []*api.LoopFiles{{Round: x.Done, Namespace: namespace, Files: part.Files}}
 		count := func(entries []bundle.Entry) { f.count(namespace, entries) }
 		if err := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), count); err != nil {
 			return err

@@ -37,7 +37,7 @@ type LoopOutputOptions struct {
 	Last   int  // unless it is 0, begin with at most so many of the latest texts
 }
 
-// LoopOutput returns the output of a loop's cells and messages, in the order in which these tasks
+// LoopOutput returns the output of a loop's parts and messages, in the order in which these tasks
 // have ended. The farm keeps only its end, and a note marks each gap. If the loop has already succeeded
 // or stopped, the standard output of dropped rounds is left out. It needs feature level 10.
 func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions) iter.Seq2[LoopText, error] {
@@ -146,13 +146,13 @@ func placeInLoop(e *api.LoopEntry) string {
 	return fmt.Sprintf("round %d, %s", e.Round, e.Namespace)
 }
 
-// LoopValue is the value of the first namespace's cell in a round.
+// LoopValue is the value of the first namespace's part in a round.
 type LoopValue struct {
 	Round int
 	Value float64
 }
 
-// LoopValues returns the values of the first namespace's cell, as far as they are numbers. It returns
+// LoopValues returns the values of the first namespace's part, as far as they are numbers. It returns
 // at most 1,000 evenly spaced rounds and the newest one, and none below feature level 10.
 func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
 	x, err := c.readJournal(ctx, id, &api.JournalQuery{Series: true})

@@ -7,7 +7,7 @@ import (
 )
 
 // The ID of a step's task follows from the ID of the step and the position of its namespace, see
-// group.TaskID. So a client that repeats a step finds its tasks, and runs no cell twice.
+// group.TaskID. So a client that repeats a step finds its tasks, and runs no part twice.
 //
 // The step "sum" has the tasks sum-0, sum-1 and so on. If the user names no step, the IDs of its
 // tasks should look like other generated IDs, and a suffix would make them longer. The generated ID

@@ -51,7 +51,7 @@ func (v *View) failEach(err error) error {
 func openStepCall(q *api.OpenStep) *api.Call { return &api.Call{Op: &api.Call_OpenStep{OpenStep: q}} }
 
 // openNew opens a step with a generated ID. It does not wait for the answer, so that the record and
-// the cells can share a log entry.
+// the parts can share a log entry.
 func (s *step) openNew(ctx context.Context, q *api.OpenStep) error {
 	s.opening = &opening{answered: make(chan struct{})}
 	_, err := s.c.conn.Start(ctx, openStepCall(q), false, func(_ *api.Reply, err error) {
@@ -62,8 +62,8 @@ func (s *step) openNew(ctx context.Context, q *api.OpenStep) error {
 	return err
 }
 
-// submitCell submits a task of the step. If that overtakes the request of openNew, it tries again.
-func (s *step) submitCell(ctx context.Context, t *Task, msg *api.Submit) (*api.Reply, error) {
+// submitPart submits a task of the step. If that overtakes the request of openNew, it tries again.
+func (s *step) submitPart(ctx context.Context, t *Task, msg *api.Submit) (*api.Reply, error) {
 	if s.isRecorded {
 		msg.Step = s.task.ID
 	}
@@ -86,7 +86,7 @@ func (s *step) submitCell(ctx context.Context, t *Task, msg *api.Submit) (*api.R
 }
 
 // refusesRecord reports whether a step must do without a record: its token has the role call, or
-// does not apply to all names, or a name is invalid. Each cell then gets its own answer.
+// does not apply to all names, or a name is invalid. Each part then gets its own answer.
 func refusesRecord(err error) bool { return errors.Is(err, ErrDenied) || errors.Is(err, ErrInvalid) }
 
 // openNamed opens a step that may exist.
@@ -165,7 +165,7 @@ func (s *step) follow(ctx context.Context, x *api.Step) {
 	for _, position := range x.Succeeded {
 		if int(position) < len(s.all) && s.all[position].namespace == x.Namespaces[position] {
 			s.all[position].ranAt = x.Began
-		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 { // the step has grown around its first cell
+		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 { // the step has grown around its first part
 			s.all[0].ranAt = x.Began
 		}
 	}
@@ -185,17 +185,17 @@ func (s *step) takeIDs(x *api.Step) {
 	}
 }
 
-// farmPatience is the time for which messages wait for a cell that the client has not submitted.
+// farmPatience is the time for which messages wait for a part that the client has not submitted.
 const farmPatience = time.Minute
 
-// warnIfOvertaken adds a notice if messages have run before a cell. The farm permits that only
+// warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only
 // after a failure, or after its patience has ended.
 func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
 	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmPatience // the wall clock includes a suspension
 	if !s.isRecorded || !isLate {
 		return
 	}
-	x, _ := s.c.findStep(ctx, s.task.ID, true) // the results of the cells report a farm that does not answer
+	x, _ := s.c.findStep(ctx, s.task.ID, true) // the results of the parts report a farm that does not answer
 	if len(x.GetOvertaken()) > 0 {
 		s.notices = append(s.notices, fmt.Sprintf("warning: in %s, messages of step %s have run before the step's own task, which sees their changes",
 			someNamespaces(x, x.Overtaken), x.Id))
@@ -211,13 +211,13 @@ func someNamespaces(x *api.Step, positions []uint32) string {
 	return rerun.Some(names)
 }
 
-// seal tells the farm if some cells will not come, because messages wait for them.
+// seal tells the farm if some parts will not come, because messages wait for them.
 func (s *step) seal(ctx context.Context) {
-	mayLackCell := func(p *stepPart) bool {
+	mayLackPart := func(p *stepPart) bool {
 		_, hasEnded := errors.AsType[*TaskError](p.err)
 		return p.err != nil && !hasEnded && !errors.Is(p.err, ErrUnavailable)
 	}
-	if !s.isRecorded || !slices.ContainsFunc(s.parts, mayLackCell) {
+	if !s.isRecorded || !slices.ContainsFunc(s.parts, mayLackPart) {
 		return
 	}
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), sealTime)
@@ -225,17 +225,17 @@ func (s *step) seal(ctx context.Context) {
 	_, _ = s.c.changeStep(late, s.task.ID, api.ChangeStep_SEAL) // otherwise the farm stops waiting after a minute
 }
 
-// tellOfInterruption lets the same command run the cells again that this call is about to cancel.
+// tellOfInterruption lets the same command run the parts again that this call is about to cancel.
 func (s *step) tellOfInterruption(ctx context.Context) {
 	if !s.isRecorded || !s.mayExist {
 		return
 	}
 	needed := feature.RestartedScripts
-	if s.task.FailAfterLosses == 1 { // earlier levels would also repeat the cells that have begun
+	if s.task.FailAfterLosses == 1 { // earlier levels would also repeat the parts that have begun
 		needed = feature.UnrepeatedParts
 	}
 	if known, _ := s.c.conn.SeemsToHave(ctx, needed); known {
-		_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled cells
+		_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled parts
 	}
 }
 

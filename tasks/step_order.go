@@ -5,30 +5,30 @@ import (
 	"time"
 )
 
-// cellTimes finds out whether a message can have overtaken a cell in a step without a record. The
+// partTimes finds out whether a message can have overtaken a part in a step without a record. The
 // farm withholds no message of such a step. But a message enters its line when its sender ends, so
-// it is behind all cells that were due before. Only a farm at feature level 9 marks the senders.
-type cellTimes struct {
+// it is behind all parts that were due before. Only a farm at feature level 9 marks the senders.
+type partTimes struct {
 	firstSent, lastDue time.Time
 	sender, latecomer  string // the namespaces with these times
 }
 
-// add takes the outcome of a cell, which can be nil.
-func (c *cellTimes) add(cell *Info, delay time.Duration) {
-	if cell == nil || cell.State != Succeeded {
+// add takes the outcome of a part, which can be nil.
+func (c *partTimes) add(part *Info, delay time.Duration) {
+	if part == nil || part.State != Succeeded {
 		return
 	}
-	if due := cell.Submitted.Add(delay); due.After(c.lastDue) {
-		c.lastDue, c.latecomer = due, cell.Namespace
+	if due := part.Submitted.Add(delay); due.After(c.lastDue) {
+		c.lastDue, c.latecomer = due, part.Namespace
 	}
-	isFirst := c.sender == "" || cell.Finished.Before(c.firstSent)
-	if cell.sentUnordered && isFirst {
-		c.firstSent, c.sender = cell.Finished, cell.Namespace
+	isFirst := c.sender == "" || part.Finished.Before(c.firstSent)
+	if part.sentUnordered && isFirst {
+		c.firstSent, c.sender = part.Finished, part.Namespace
 	}
 }
 
-// warnings returns a notice if a cell has sent messages before the last cell was due.
-func (c *cellTimes) warnings() []string {
+// warnings returns a notice if a part has sent messages before the last part was due.
+func (c *partTimes) warnings() []string {
 	if c.sender == "" || c.sender == c.latecomer || c.firstSent.After(c.lastDue) {
 		return nil
 	}

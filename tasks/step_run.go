@@ -47,10 +47,10 @@ type step struct {
 	parts    []*stepPart // the same, without those that StepOptions.Resume leaves out
 
 	isRecorded bool     // the farm has a record of the step, or is asked for one
-	isRepeated bool     // cells have succeeded in an earlier call
-	opening    *opening // nil unless the cells are sent before the farm has confirmed the record
+	isRepeated bool     // parts have succeeded in an earlier call
+	opening    *opening // nil unless the parts are sent before the farm has confirmed the record
 	notices    []string
-	times      cellTimes
+	times      partTimes
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
 	isSlow   atomic.Bool   // see takeCredit
@@ -96,7 +96,7 @@ func (p *stepPart) endSubmission() {
 }
 
 // partOutcome is the client's knowledge of whether the step has changed a namespace. A user who is
-// wrongly told "unchanged" would apply the cell twice. So a part counts as unknown once its
+// wrongly told "unchanged" would apply the part twice. So a part counts as unknown once its
 // submission may have reached the farm, until the client learns how the task has ended.
 type partOutcome int
 

@@ -186,7 +186,7 @@ func (s *step) clearFailure(ctx context.Context, p *stepPart) error {
 func (s *step) offer(ctx context.Context, p *stepPart, t *Task, msg *api.Submit) (*api.Task, error) {
 	msg.Awaited = !s.options.Detach
 	p.mayBeLive.Store(true)
-	r, err := s.submitCell(ctx, t, msg)
+	r, err := s.submitPart(ctx, t, msg)
 	isUnanswered := ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrClosed)
 	if err == nil || isUnanswered {
 		p.outcome = partUnknown

@@ -60,7 +60,7 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	return v.c.View(x.Namespaces...).restoreAll(ctx, x.Id, plans)
 }
 
-// beginUndo lets the farm end the tasks of a step. If running cells are the obstacle, the error is
+// beginUndo lets the farm end the tasks of a step. If running parts are the obstacle, the error is
 // a *ViewError with their namespaces.
 func (v *View) beginUndo(ctx context.Context, x *api.Step) (*api.Step, error) {
 	undone, err := v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO)

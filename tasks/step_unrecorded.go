@@ -62,7 +62,7 @@ func (s *step) wasUndone(ctx context.Context) bool {
 }
 
 // adoptSingleTask lets the task of a step in one namespace have the ID of the step itself. The same command without --messages
-// submits such a task, and the cell must not run twice. The view can have grown since.
+// submits such a task, and the part must not run twice. The view can have grown since.
 func (s *step) adoptSingleTask(ctx context.Context) error {
 	t, err := s.c.findTask(ctx, s.task.ID)
 	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)

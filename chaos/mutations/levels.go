@@ -18,12 +18,12 @@ var levelMutations = []mutation{
 	{
 		name: "withheld", what: "unrelated tasks wait behind a withheld message", test: levelComparison, pkg: "./scheduler",
 		edits: []edit{{"scheduler/task_latecomer.go", "return isBehindLatecomer ||",
-			"return s.Level == NewestLevel && !t.isCell() && len(f.gates[name]) > 0 || isBehindLatecomer ||"}},
+			"return s.Level == NewestLevel && !t.isPart() && len(f.gates[name]) > 0 || isBehindLatecomer ||"}},
 	},
 	{
 		name: "loop-deploy", what: "each running loop prevents a deployment", test: levelComparison, pkg: "./scheduler",
 		edits: []edit{{"scheduler/deployment_calls.go", "if !wanted(method) || !w.callsIn(pattern) {",
-			"if (!wanted(method) || !w.callsIn(pattern)) && !(s.Level == NewestLevel && w.step != nil && w.step.createsCells()) {"}},
+			"if (!wanted(method) || !w.callsIn(pattern)) && !(s.Level == NewestLevel && w.step != nil && w.step.createsParts()) {"}},
 	},
 	{
 		name: "loop-purge", what: "a forced removal does nothing while a loop exists", test: levelComparison, pkg: "./scheduler",

@@ -95,7 +95,7 @@ type expectedTask struct {
 	expectedSetbacks
 	expectedRace
 	expectedHearing
-	step   *expectedStep // nil unless it is a cell or message
+	step   *expectedStep // nil unless it is a part or message
 	call   *expectedCall // nil unless it calls a method
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState

@@ -44,7 +44,7 @@ func (w *world) inject(e *Event) {
 		w.injectForObjects(e)
 	case doMemory, doShrink, doMail, doModel, doTrials:
 		w.injectForMemory(e)
-	case doStep, doCell, doChange, doMeddle:
+	case doStep, doPart, doChange, doMeddle:
 		w.injectForSteps(e)
 	case doSchedule:
 		w.callFarm("schedule "+e.ID, func() scheduler.Command {

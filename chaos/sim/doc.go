@@ -111,7 +111,7 @@
 //	owner     a full farm refuses a large backlog, and stops no queue, handler or deployment without one
 //	release   while memory is free, the tasks that wait for it run again
 //	portion   the bytes that an entry writes and deletes stay within its portions
-//	halo      no message of a step runs in a member before its cell, unless that has failed or its client has
+//	halo      no message of a step runs in a member before its part, unless that has failed or its client has
 //	          given up; farm warns of exactly these members
 //	adopt     a step takes no task of another step, even if their IDs extend one another
 //	round     a round begins when all tasks of the last one have succeeded, unless the loop is stopped or

@@ -17,7 +17,7 @@ type expectedLoop struct {
 	rounds  int
 	stopped bool
 	round   int               // the newest that has begun
-	seen    int               // round of the newest cell; checkLoop lets round follow it
+	seen    int               // round of the newest part; checkLoop lets round follow it
 	left    map[string][]work // of that round by namespace, without empty lists
 	losses  int               // of stretches
 	agreed  bool              // all members vote to stop in that round
@@ -27,8 +27,8 @@ func (l *expectedLoop) isComplete() bool {
 	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
 }
 
-// findCells adds the new cells of a loop.
-func (c *checker) findCells(x *expectedStep) {
+// findParts adds the new parts of a loop.
+func (c *checker) findParts(x *expectedStep) {
 	if c.state.StepInfo(x.id, nil).Cells == 0 {
 		return
 	}
@@ -80,7 +80,7 @@ func (c *checker) checkLoopOrder(k *expectedTask) {
 
 // checkRemains checks at the end of a history that no record is left of earlier rounds.
 func (c *checker) checkRemains() {
-	// A message that an undo has kept has an ID that begins with the ID of its cell.
+	// A message that an undo has kept has an ID that begins with the ID of its part.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
 		return c.tasks[id].step != nil || !c.tasks[id].isFromOutside
 	})

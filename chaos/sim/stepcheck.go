@@ -7,7 +7,7 @@ import (
 	"farm/scheduler"
 )
 
-// This file has the model of steps. Their cells and messages are ordinary tasks for all other checks.
+// This file has the model of steps. Their parts and messages are ordinary tasks for all other checks.
 
 // expectedSteps is the part of the checker for steps.
 type expectedSteps struct {
@@ -31,19 +31,19 @@ type expectedStep struct {
 	loop   *expectedLoop   // nil in a plain step
 
 	resumed, undone, removed bool
-	tookBack                 bool // an undo has taken back more than failed cells
+	tookBack                 bool // an undo has taken back more than failed parts
 	undoneWithLoop           bool // in a member where it has repaired that loop
 	openings                 int
 
 	// These lists of a plain step have an element for each member.
-	cells     []*expectedTask
-	excused   []bool // its cell has failed, or the client has given up before it
-	overtaken []bool // a message has succeeded before its cell
+	parts     []*expectedTask
+	excused   []bool // its part has failed, or the client has given up before it
+	overtaken []bool // a message has succeeded before its part
 }
 
 func (x *expectedStep) isGivenUp() bool { return x.undone || x.removed }
 
-// hasLeftNothing reports whether an undo has freed the ID, because all cells had failed.
+// hasLeftNothing reports whether an undo has freed the ID, because all parts had failed.
 func (x *expectedStep) hasLeftNothing() bool { return x.undone && !x.tookBack && len(x.tasks) == 0 }
 
 func (x *expectedStep) unfinished() []*expectedTask {
@@ -80,7 +80,7 @@ func (c *checker) followStepCommand(cmd scheduler.Command, r scheduler.Result) {
 		c.followSprint(x, r)
 	case *scheduler.Submit:
 		if x.Step != "" {
-			c.followCell(c.steps[x.Step], c.tasks[x.ID], r.Code)
+			c.followPart(c.steps[x.Step], c.tasks[x.ID], r.Code)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 	if isUnknown || (x.hasLeftNothing() && !cmd.Resume) {
 		n := len(cmd.Group)
 		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
-			cells: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
+			parts: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
 		if cmd.Rounds > 0 {
 			x.loop = &expectedLoop{}
 		}
@@ -122,30 +122,30 @@ func (c *checker) followStepChange(x *expectedStep, change scheduler.StepChange,
 	case change == scheduler.RemoveStep:
 		x.removed = true
 	default:
-		for position, cell := range x.cells {
-			x.excused[position] = x.excused[position] || cell == nil
+		for position, part := range x.parts {
+			x.excused[position] = x.excused[position] || part == nil
 		}
 	}
 }
 
-// followCell follows the submission of a cell in a plain step.
-func (c *checker) followCell(x *expectedStep, k *expectedTask, code scheduler.Code) {
+// followPart follows the submission of a part in a plain step.
+func (c *checker) followPart(x *expectedStep, k *expectedTask, code scheduler.Code) {
 	if code == scheduler.Duplicate && k.step != x {
-		c.w.fail("adopt", "step %s takes task %s of another step for its cell", x.id, k.id)
+		c.w.fail("adopt", "step %s takes task %s of another step for its part", x.id, k.id)
 	}
 	if code == scheduler.OK {
 		position := slices.Index(x.group, k.namespace)
 		k.step, k.work = x, k.work.at(c.w.plan.Seed, 1, position)
-		x.cells[position] = k
+		x.parts[position] = k
 		x.tasks = append(x.tasks, k)
 	}
 }
 
-// placeInLine returns the position of a task. The cell of a plain step takes the position of the first
+// placeInLine returns the position of a task. The part of a plain step takes the position of the first
 // message that waits for it, and so passes the tasks behind that message.
 func (k *expectedTask) placeInLine() int {
 	place := k.position
-	if k.step == nil || k.step.loop != nil || k.work.op != opCell {
+	if k.step == nil || k.step.loop != nil || k.work.op != opPart {
 		return place
 	}
 	for _, m := range k.step.unfinished() {
@@ -156,7 +156,7 @@ func (k *expectedTask) placeInLine() int {
 	return place
 }
 
-// addToStep adds a message, or a cell of a loop. The step decides when it enters its line.
+// addToStep adds a message, or a part of a loop. The step decides when it enters its line.
 func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 	c.lastPosition++
 	k := &expectedTask{id: id, namespace: namespace, kind: scheduler.Run, work: w, queue: scheduler.DefaultQueue,
@@ -188,7 +188,7 @@ func (c *checker) findStepTasks() {
 			c.followResumption(k)
 		}
 		if x.loop != nil && !x.isGivenUp() && !x.isStretched() {
-			c.findCells(x)
+			c.findParts(x)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (c *checker) followResumption(k *expectedTask) {
 	c.taskRetried(k.id)
 }
 
-// stepTaskEnded follows a cell or message that became final.
+// stepTaskEnded follows a part or message that became final.
 func (c *checker) stepTaskEnded(k *expectedTask) {
 	x := k.step
 	if k.final == scheduler.Cancelled && !k.givenUp && !x.isGivenUp() {
@@ -213,7 +213,7 @@ func (c *checker) stepTaskEnded(k *expectedTask) {
 	}
 	switch position := slices.Index(x.group, k.namespace); {
 	case k.final != scheduler.Succeeded:
-		if k.work.op == opCell {
+		if k.work.op == opPart {
 			x.excused[position] = true
 		}
 	case x.isGivenUp():
@@ -221,22 +221,22 @@ func (c *checker) stepTaskEnded(k *expectedTask) {
 	case x.loop != nil:
 		c.checkLoopOrder(k)
 	case position >= 0:
-		c.checkCellIsFirst(k, position)
+		c.checkPartIsFirst(k, position)
 	}
 }
 
-// checkCellIsFirst checks a task of a plain step that has succeeded in a member.
-func (c *checker) checkCellIsFirst(k *expectedTask, position int) {
+// checkPartIsFirst checks a task of a plain step that has succeeded in a member.
+func (c *checker) checkPartIsFirst(k *expectedTask, position int) {
 	const clientPatience = int64(time.Minute)
 	x := k.step
-	if cell := x.cells[position]; cell == nil || cell.final != scheduler.Succeeded {
+	if part := x.parts[position]; part == nil || part.final != scheduler.Succeeded {
 		if !x.excused[position] && c.clock < x.opened+clientPatience {
-			c.w.fail("halo", "message %s runs in %s before the cell of step %s", k.id, k.namespace, x.id)
+			c.w.fail("halo", "message %s runs in %s before the part of step %s", k.id, k.namespace, x.id)
 		}
 		x.overtaken[position] = true
 	}
 	if warns := slices.Contains(c.state.StepDetails(x.id, nil).Overtaken, position); warns != x.overtaken[position] {
-		c.w.fail("halo", "the cell of step %s in %s has overtaken=%t and warning=%t", x.id, k.namespace, !warns, warns)
+		c.w.fail("halo", "the part of step %s in %s has overtaken=%t and warning=%t", x.id, k.namespace, !warns, warns)
 	}
 }
 
@@ -268,8 +268,8 @@ func (c *checker) forgetIfRemoved(k *expectedTask) bool {
 	case !x.isGivenUp() || k.final == scheduler.Succeeded:
 		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)
 	}
-	if position := slices.Index(k.step.cells, k); position >= 0 {
-		k.step.cells[position] = nil
+	if position := slices.Index(k.step.parts, k); position >= 0 {
+		k.step.parts[position] = nil
 	}
 	delete(c.tasks, k.id)
 	delete(c.checkpoints.newest, k.id)

@@ -20,7 +20,7 @@ const stepsLevel = 9
 // Verbs of events in plans with steps.
 const (
 	doStep   = "step"   // open step ID with N rounds, in one namespace for each letter of NS; Op can be opResume
-	doCell   = "cell"   // submit the cell of plain step ID for position N
+	doPart   = "part"   // submit the part of plain step ID for position N
 	doChange = "change" // apply Op to step ID
 	doMeddle = "meddle" // apply opCancel, opRetry or opRemove to task N of those in step ID that suit it
 )
@@ -98,13 +98,13 @@ func (d *planner) addPlainSteps() {
 	}
 }
 
-// addPlainClient adds a client that submits its cells slowly, and sometimes gives up.
+// addPlainClient adds a client that submits its parts slowly, and sometimes gives up.
 func (d *planner) addPlainClient(open Event) {
 	d.add(open)
 	at := open.At
 	for position := range len(open.NS) - d.below(5)/4 {
 		at += 20*time.Millisecond + d.at()/50
-		d.add(Event{At: at, Do: doCell, ID: open.ID, N: int64(position)})
+		d.add(Event{At: at, Do: doPart, ID: open.ID, N: int64(position)})
 	}
 	if d.below(2) == 0 {
 		d.add(Event{At: at + settling, Do: doChange, ID: open.ID, Op: opSeal})
@@ -154,10 +154,10 @@ func (w *world) injectForSteps(e *Event) {
 	case e.Do == doMeddle:
 		w.meddle(x, e)
 	case x.loop == nil && uint64(e.N) < uint64(len(x.group)):
-		cell := cellCommand(x.id)
-		cell.ID = w.checker.state.StepDetails(x.id, nil).CellIDs[e.N]
-		cell.Namespace, cell.Step = x.group[e.N], x.id
-		w.send(cell)
+		part := partCommand(x.id)
+		part.ID = w.checker.state.StepDetails(x.id, nil).CellIDs[e.N]
+		part.Namespace, part.Step = x.group[e.N], x.id
+		w.send(part)
 	}
 }
 
@@ -167,7 +167,7 @@ func (w *world) send(c scheduler.Command) {
 	w.callFarm(fmt.Sprint("request ", w.sent), func() scheduler.Command { return c })
 }
 
-func cellCommand(step string) *scheduler.Submit {
+func partCommand(step string) *scheduler.Submit {
 	return &scheduler.Submit{Kind: scheduler.Run, Body: codeOf(step).body(), Retries: 1}
 }
 
@@ -175,7 +175,7 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 	c := &scheduler.OpenStep{ID: id, Group: group, Rounds: uint64(rounds), Resume: resume}
 	c.Watched = rounds == 0 && len(group)%2 == 1
 	if rounds > 0 || resume {
-		c.Task = cellCommand(id)
+		c.Task = partCommand(id)
 	}
 	if id == stretchedID && rounds > 0 {
 		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
@@ -212,8 +212,8 @@ func (c *checker) completeSteps() {
 		switch {
 		case x.isGivenUp():
 		case x.loop == nil:
-			lacksCell := slices.Contains(x.cells, nil) || x.resumed // a resumption expects the failed cells again
-			if len(x.unfinished()) > 0 && lacksCell {
+			lacksPart := slices.Contains(x.parts, nil) || x.resumed // a resumption expects the failed parts again
+			if len(x.unfinished()) > 0 && lacksPart {
 				c.w.send(&scheduler.ChangeStep{ID: x.id, Change: scheduler.SealStep})
 			}
 		case len(x.failures()) > 0:

@@ -14,26 +14,26 @@ import (
 
 // Operations in steps. Each does the same as opAppend, and sends messages with the next operation.
 const (
-	opCell  = "cell"
+	opPart  = "part"
 	opHalo  = "halo"
 	opRelay = "relay"
 )
 
-var nextInStep = map[string]string{opCell: opHalo, opHalo: opRelay}
+var nextInStep = map[string]string{opPart: opHalo, opHalo: opRelay}
 
 // outsiders has the receivers that belong to no group. The last one stands for a private task.
 var outsiders = []string{"x", "y", ""}
 
-func (k work) isOfStep() bool { return k.op == opCell || k.op == opHalo || k.op == opRelay }
+func (k work) isOfStep() bool { return k.op == opPart || k.op == opHalo || k.op == opRelay }
 
 // draw returns a number that depends only on the work and the arguments.
 func (k work) draw(purpose ...any) int { return int(hashOf(fmt.Sprintln(purpose, k.n)) >> 4) }
 
-func codeOf(step string) work { return work{op: opCell, n: work{}.draw(step)} }
+func codeOf(step string) work { return work{op: opPart, n: work{}.draw(step)} }
 
-// at returns the work that the code of a step does in one cell.
+// at returns the work that the code of a step does in one part.
 func (k work) at(seed uint64, round, position int) work {
-	return work{op: opCell, n: k.draw(seed, round, position)}
+	return work{op: opPart, n: k.draw(seed, round, position)}
 }
 
 func (k work) votesToStop() bool { return k.draw("vote")%6 == 0 }
@@ -60,7 +60,7 @@ func (k *worker) runInStep(x *execution, report *attempts.Report) {
 		r.Ending = api.Ending_STOPPED
 		return
 	}
-	if own.op == opCell {
+	if own.op == opPart {
 		own = own.at(k.w.plan.Seed, place.Round, place.Position)
 	}
 	for _, m := range own.messagesIn(place.Group, x.Task) {

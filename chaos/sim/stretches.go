@@ -14,7 +14,7 @@ import (
 
 // This file has a loop that stores its variables only now and then, with its program and its checks.
 //
-// Deterministic code would hide a mixture of two attempts. So each cell pays a random amount to another
+// Deterministic code would hide a mixture of two attempts. So each part pays a random amount to another
 // member, and the total must stay 0. The tasks of such a loop can be repeated and can vanish, so the
 // checker has no model of them. It compares the namespaces with the content that an unbroken loop has.
 
@@ -28,7 +28,7 @@ const (
 
 // Operations of that loop.
 const (
-	opTurn  = "turn"  // the cell
+	opTurn  = "turn"  // the part
 	opPay   = "pay"   // adds n to the money
 	opGreet = "greet" // goes from position n to one member, which changes with the rounds
 	opThank = "thank" // is the answer to opGreet, in each round that thankEvery divides

@@ -51,7 +51,7 @@ func failedLoopBelow(list []layer) *expectedStep {
 // isChangeByUser reports whether a task is a set, or a cell outside all loops.
 func (k *expectedTask) isChangeByUser() bool {
 	if k.step != nil {
-		return k.step.loop == nil && k.work.op == opCell
+		return k.step.loop == nil && k.work.op == opPart
 	}
 	return !k.isFromOutside && (k.kind == scheduler.Run || k.kind == scheduler.Patch)
 }
@@ -98,7 +98,7 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 		c.w.fail("undo", "farm undoes step %s in the members %v, want %v and possible=%t", x.id, got, changed, isPossible)
 	}
 	x.undone, x.removed = true, false
-	endsMessage := slices.ContainsFunc(x.failures(), func(k *expectedTask) bool { return k.work.op != opCell })
+	endsMessage := slices.ContainsFunc(x.failures(), func(k *expectedTask) bool { return k.work.op != opPart })
 	endsWork := x.loop != nil || len(x.unfinished()) > 0 || endsMessage
 	x.tookBack = x.tookBack || endsWork || len(changed) > 0
 	x.keepMessagesFromOutside()

@@ -195,7 +195,7 @@ func TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog(t *testing.T) {
 	}
 }
 
-// The cells of one round also take so long that their wave returns to the log while they run.
+// The parts of one round also take so long that their wave returns to the log while they run.
 func (l *mixLoop) runsToItsVote(asCells bool) {
 	l.begin(asCells, mixRounds)
 	if asCells {

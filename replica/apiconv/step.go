@@ -203,8 +203,8 @@ func listLoops(by string) View {
 
 // addSteps adds the unfinished steps of a namespace to a list.
 func addSteps(list *api.MessageList, s *scheduler.State, namespace string) {
-	hasCell, loops := s.StepsIn(namespace)
-	if hasCell {
+	hasPart, loops := s.StepsIn(namespace)
+	if hasPart {
 		list.Cells++
 	}
 	for _, id := range loops {

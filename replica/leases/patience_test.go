@@ -291,7 +291,7 @@ func TestLossBetweenRegistrationAndSession(t *testing.T) {
 	}
 }
 
-// The loop is in its third round, whose cell has only just been assigned.
+// The loop is in its third round, whose part has only just been assigned.
 func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	for name, c := range map[string]struct {
@@ -312,9 +312,9 @@ func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
 		w.commit(&scheduler.OpenStep{ID: "l", Group: []string{"c"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})
 		for _, took := range []time.Duration{0, c.age} {
 			w.pass(took, true)
-			cell := w.s.Head("c")
-			w.commit(&scheduler.Complete{Task: cell.ID, Attempt: cell.Attempt, Worker: "w", Incarnation: 1, Epoch: cell.Epoch,
-				BaseVersion: w.s.Namespace("c").Version, Status: scheduler.Success, Stretch: w.s.DraftOf(cell).Stretch})
+			part := w.s.Head("c")
+			w.commit(&scheduler.Complete{Task: part.ID, Attempt: part.Attempt, Worker: "w", Incarnation: 1, Epoch: part.Epoch,
+				BaseVersion: w.s.Namespace("c").Version, Status: scheduler.Success, Stretch: w.s.DraftOf(part).Stretch})
 		}
 		began := w.now
 		for w.s.Worker("w") != nil && w.now.Sub(began) < time.Hour {

@@ -47,7 +47,7 @@ func (p *sprint) keepNotes(notes []wave.Note) {
 	n := &p.news
 	for _, note := range notes {
 		outcome := bytes.Clone(note.Outcome) // or it would keep the letters in memory
-		n.notes = append(n.notes, scheduler.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsCell: p.place.Wave == 0, Outcome: outcome})
+		n.notes = append(n.notes, scheduler.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Wave == 0, Outcome: outcome})
 		n.noteBytes += note.Size()
 		p.receivedBytes -= note.Size()
 	}

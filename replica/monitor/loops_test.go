@@ -20,9 +20,9 @@ func TestTasksOfALostStretchAreNotCancelled(t *testing.T) {
 	loop := &scheduler.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, StoreEvery: 3600e9, Task: &scheduler.Submit{Kind: scheduler.Run}}
 	o.apply(0, &worker, loop)
 	for _, status := range []scheduler.Status{scheduler.Success, scheduler.DraftLost} {
-		cell := o.state.Head("a")
-		c := report(cell.ID, cell.Attempt, status, "")
-		c.Epoch = cell.Epoch
+		part := o.state.Head("a")
+		c := report(part.ID, part.Attempt, status, "")
+		c.Epoch = part.Epoch
 		o.apply(1, c)
 	}
 	if x := o.state.StepInfo("heat", nil); x.Losses != 1 {

@@ -17,17 +17,17 @@ func inStretch(task string, draft uint64, stores bool) *api.Instruction {
 }
 
 // drainWithDraft returns an agent that has a draft and no attempt, and has begun to drain.
-func drainWithDraft(t *testing.T) (*rig, *stream) { return drainAfter(t, inStretch("cell", 0, false)) }
+func drainWithDraft(t *testing.T) (*rig, *stream) { return drainAfter(t, inStretch("part", 0, false)) }
 
-// drainAfter is drainWithDraft for a given assignment of the task "cell".
-func drainAfter(t *testing.T, cell *api.Instruction) (*rig, *stream) {
+// drainAfter is drainWithDraft for a given assignment of the task "part".
+func drainAfter(t *testing.T, part *api.Instruction) (*rig, *stream) {
 	r := newRig(t, func(c *Config) { c.DrainTimeout, c.CacheBytes = time.Hour, 1<<20 })
 	s := r.run(r.manual("x"))
-	s.say(cell)
-	r.expect("start cell as x")
-	r.finish("cell")
-	s.awaitReports("cell")
-	s.say(settle("cell"))
+	s.say(part)
+	r.expect("start part as x")
+	r.finish("part")
+	s.awaitReports("part")
+	s.say(settle("part"))
 	r.cancel()
 	<-r.Stopping()
 	return r, s
@@ -54,7 +54,7 @@ func TestDrainRunsTheTasksOfADraftUntilItsStore(t *testing.T) {
 		r.expect("start second as x")
 		r.finish("second")
 		s.say(settle("first"), settle("second"), inStretch("store", 3, true))
-		s.awaitReports("cell", "first", "second", "store")
+		s.awaitReports("part", "first", "second", "store")
 
 		s.broken <- io.EOF
 		s, _ = r.accept()
@@ -91,9 +91,9 @@ func TestDraftDoesNotProlongADrain(t *testing.T) {
 
 func TestDrainAwaitsNoStoreAtALowerFeatureLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cell := inStretch("cell", 0, false)
-		cell.GetAssign().Step.SurvivesDrain = false
-		r, _ := drainAfter(t, cell)
+		part := inStretch("part", 0, false)
+		part.GetAssign().Step.SurvivesDrain = false
+		r, _ := drainAfter(t, part)
 		if err := soon(t, r.ended); err != nil {
 			t.Error(err)
 		}

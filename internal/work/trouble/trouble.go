@@ -30,7 +30,7 @@ const (
 	Schedule Kind = "schedule" // a schedule cannot submit its task
 	Token    Kind = "token"    // the token of a schedule, worker or caller expires soon
 	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
-	Loop     Kind = "loop"     // a loop has failed, or cannot submit its cells
+	Loop     Kind = "loop"     // a loop has failed, or cannot submit its parts
 	Round    Kind = "round"    // the round of a loop waits for other work
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
 	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle

@@ -87,7 +87,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 		news.OwnStop = func(l *tasks.Loop) string { return lastStoreLine(ctx, l) }
 	}
 	folder := &loopFolder{io: s.io, conn: s.conn, dir: o.outDir, flat: !s.labelled}
-	s.lastCells = map[string]*tasks.Info{}
+	s.lastParts = map[string]*tasks.Info{}
 	watch, endBar := s.showRounds(ctx, &news, folder)
 	cmdline.NeedsCleanup(ctx)
 	report, err := group.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
@@ -113,7 +113,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	s.showNotices(report)
 	var ofFiles error
 	if !o.detach {
-		ofFiles = folder.finish(ctx, report.Loop, s.lastCells)
+		ofFiles = folder.finish(ctx, report.Loop, s.lastParts)
 	}
 	switch {
 	case err != nil:

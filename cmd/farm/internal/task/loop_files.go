@@ -85,9 +85,9 @@ func (f *loopFolder) endWatch() {
 	}
 }
 
-// finish writes the remaining files. lastCells has the successful cells of the last round by their
+// finish writes the remaining files. lastParts has the successful parts of the last round by their
 // namespace.
-func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[string]*tasks.Info) (err error) {
+func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastParts map[string]*tasks.Info) (err error) {
 	f.endWatch()
 	isInterrupted := ctx.Err() != nil
 	switch {
@@ -123,31 +123,31 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 		return nil
 	}
 	for _, ns := range l.Namespaces {
-		if someHaveFiles && !hasFiles(ns) && createdNothing(lastCells[ns]) {
+		if someHaveFiles && !hasFiles(ns) && createdNothing(lastParts[ns]) {
 			continue
 		}
-		err = errors.Join(err, f.finishNamespace(ctx, l, ns, lastCells[ns]))
+		err = errors.Join(err, f.finishNamespace(ctx, l, ns, lastParts[ns]))
 	}
 	return err
 }
 
-// createdNothing reports whether a cell has neither kept nor discarded files. The cell can be nil.
-func createdNothing(cell *tasks.Info) bool {
-	return cell == nil || (cell.CreatedBytes == 0 && cell.Discarded == "")
+// createdNothing reports whether a part has neither kept nor discarded files. The part can be nil.
+func createdNothing(part *tasks.Info) bool {
+	return part == nil || (part.CreatedBytes == 0 && part.Discarded == "")
 }
 
-// finishNamespace reports the files that the folder of a namespace has received. The cell can be nil.
-func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns string, lastCell *tasks.Info) error {
+// finishNamespace reports the files that the folder of a namespace has received. The part can be nil.
+func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns string, lastPart *tasks.Info) error {
 	dir := ""
 	if f.dir != "" {
 		dir = f.files.Folder(ns)
 	}
 	files, bytes := f.files.Saved(ns)
-	if files == 0 && lastCell != nil {
-		return work.SaveFiles(ctx, f.io, f.conn, lastCell, dir)
+	if files == 0 && lastPart != nil {
+		return work.SaveFiles(ctx, f.io, f.conn, lastPart, dir)
 	}
-	if lastCell != nil && lastCell.Discarded != "" && len(l.RoundWarnings) == 0 { // no journal has named these files
-		work.TellDiscarded(f.io, lastCell.ID, lastCell.Discarded)
+	if lastPart != nil && lastPart.Discarded != "" && len(l.RoundWarnings) == 0 { // no journal has named these files
+		work.TellDiscarded(f.io, lastPart.ID, lastPart.Discarded)
 	}
 	hasCreatedNone := l.State == tasks.Succeeded && l.FilesLostRound == 0
 	if dir != "" && (files > 0 || hasCreatedNone) {

@@ -32,8 +32,8 @@ type stepOutput struct {
 	labelled bool   // each line begins with its namespace
 	alone    bool   // the step has one namespace, so the command ends with its error
 
-	// lastCells is nil in a plain step. In a loop, it receives the facts about the files of successful cells.
-	lastCells map[string]*tasks.Info
+	// lastParts is nil in a plain step. In a loop, it receives the facts about the files of successful parts.
+	lastParts map[string]*tasks.Info
 
 	typos       errgroup.Group
 	failed      []error
@@ -107,8 +107,8 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		return err
 	}
 	s.warnOfHiddenFields(ns, info)
-	if s.lastCells != nil {
-		s.lastCells[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded}
+	if s.lastParts != nil {
+		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded}
 		return nil
 	}
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)

@@ -193,7 +193,7 @@ func (r *Report) addEffects(c *api.Complete) {
 	r.Misfits = append(r.Misfits, c.Misfits...)
 }
 
-// nameLetter adds the letter to the error of its call, if there is one. The user sees that error in a cell.
+// nameLetter adds the letter to the error of its call, if there is one. The user sees that error in a part of the loop.
 func (m *member) nameLetter(c *api.Complete, l *wave.Letter) {
 	e := c.Outcome.GetError()
 	if e == nil {

@@ -16,7 +16,7 @@ func FailedMessages(failed []*tasks.NamespaceError) []string {
 	return failureLines(failed, "messages", "to")
 }
 
-// LoopFailures returns a line for each different error of a loop's cells and messages.
+// LoopFailures returns a line for each different error of a loop's parts and messages.
 func LoopFailures(l *tasks.Loop) []string { return failureLines(l.Failed, "tasks", "in") }
 
 func failureLines(failed []*tasks.NamespaceError, noun, preposition string) (lines []string) {
