@@ -26,6 +26,9 @@ const (
 )
 
 // handlingVersion is the mark before the rest of the record of a task with a Handling.
+//
+// Every reader of a task's record must look for each such mark, in a fixed order. So do not add
+// another mark. The next field of a task gets a tag instead, like the fields of runState.
 const handlingVersion = 112
 
 func (x Handling) append(b []byte) []byte {

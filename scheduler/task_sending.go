@@ -2,8 +2,17 @@ package scheduler
 
 import "farm/internal/wire"
 
-// sending records how a message was sent. From the level orderedMessages on, the messages of steps
-// have it, and so do the tasks that may have to follow them (task_latecomer.go).
+// sending records how a message was sent. From the level orderedMessages on, the messages of steps have
+// it, and so do the tasks that may have to follow them (task_latecomer.go). It keeps the facts that are
+// gone when the sender's task expires, or when a loop lends the message its own options.
+//
+// For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
+// bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
+//
+//   - from is "bank". While the loop withholds "credit", a later message from the bank to that supplier
+//     waits too.
+//   - stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
+//   - requires has the licence, so "credit" still asks for it after a resumption with other resources.
 type sending struct {
 	from     string        // namespace of the sender; empty if there is none
 	requires *Requirements // as the sender has stated them, without those of a loop or a resumption

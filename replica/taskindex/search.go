@@ -10,6 +10,15 @@ import (
 	"farm/scheduler"
 )
 
+// A search returns one page of tasks for each request: first the unfinished tasks, and then the finished
+// ones. A page ends at the client's limit, or when it has cost too much work. Its cursor tells the
+// next request where to continue.
+//
+// For example, a client looks for the text "disk full" in the errors of 5,000 failed tasks. The index
+// knows which tasks have failed, but only their records have the whole errors. So the first request
+// reads at most 2,000 records. If none has the text, the page is empty but has a cursor, and the client
+// must ask again. A count of all failed tasks needs no record, so one request answers it.
+
 // MaxExamined is the number of tasks in which one request looks for a text.
 const MaxExamined = 2000
 

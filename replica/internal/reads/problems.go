@@ -12,6 +12,15 @@ import (
 )
 
 // A read leaves no task, so the table itself remembers the deployments whose reads get no answer.
+// The status of the farm then shows these problems.
+//
+// For example, three reads of Account.Balance time out, half a minute apart. They form one series, a
+// setback, and the third read makes that series a problem. The problem ends after 300 answers of
+// Account.Balance, or when no further read has timed out for about a minute. Reads that find no
+// suitable worker form a separate series. It becomes a problem after two seconds, and also ends when
+// such a worker connects.
+
+// Thresholds of the problems.
 const (
 	// problemTime is the time for which the table remembers a read without an answer.
 	problemTime = time.Minute
