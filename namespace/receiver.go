@@ -39,7 +39,8 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	return binding, err
 }
 
-// bindFitting is Bind with the declarations of the namespace that may stay. It keeps those that the values of the program fit.
+// bindFitting is like Bind, but tries to keep the namespace's own declarations of the types in kept. It
+// replaces each declaration that the values of the program do not fit.
 func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Binding, error) {
 	binding, err := bindKeeping(items, r, kept, kept)
 	if err == nil || len(kept) == 0 {
@@ -56,8 +57,8 @@ func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Bindin
 	return bindKeeping(items, r, fitting, fitting)
 }
 
-// bindKeeping is Bind with the declarations of the namespace that must stay. It fails unless the values of the program
-// fit the checked ones.
+// bindKeeping is like Bind, but keeps the namespace's own declarations of all types in kept. It fails
+// if the values of the program do not fit one of the declarations in checked.
 func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
 	b := binder{Binding: schema.Binding{Types: map[string]string{}}}
 	isOwnName := func(name string) bool {

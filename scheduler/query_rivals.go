@@ -185,8 +185,10 @@ func (r *rivals) occupantsOf(at workerSlots) []*TaskRecord {
 	return running
 }
 
-// describeAhead returns the end of the reason why a task waits for a worker, if no turn lets it pass
-// other queued work. Otherwise it returns "". Earlier single tasks are the ordinary case, and get no text.
+// describeAhead names the queued work that a task cannot pass while it waits for a busy worker. The
+// result is a clause for the end of its reason, such as "; it is behind job night, which has a higher
+// priority". It is "" if the task gets its turn anyway, or if it only waits for earlier single tasks,
+// which is the ordinary case.
 func (r *rivals) describeAhead(t *TaskRecord) string {
 	if !t.placing.IsCandidate() || r.Of(t).Code != waiting.Busy {
 		return ""
@@ -216,8 +218,9 @@ func (r *rivals) describeAhead(t *TaskRecord) string {
 	return ""
 }
 
-// describeKept is like describeAhead for a task whose worker has a free slot that a loop keeps. Behind a
-// loop with a higher priority, the slot need not be free, because the task would not get it anyway.
+// describeKept is like describeAhead, but names a loop that keeps the slots which a task could use. It
+// names a loop with a higher priority even while these slots are busy, because the task would not get
+// them afterwards either. It names another loop only if the worker has a free slot.
 func (r *rivals) describeKept(t *TaskRecord) string {
 	if !r.state.placement.KeepsSlots() || !t.placing.Pool().IsOrdinary() {
 		return ""

@@ -28,7 +28,8 @@ const (
 	// spreadAfter is the age from which a stretch ends for a better layout. It limits the stores that a
 	// series of new workers or of short visitors can cause.
 	spreadAfter = 30 * second
-	// repayingFactor is the multiple of its own duration for which a move of large members must be of use.
+	// repayingFactor decides when large members are worth moving. The loop must use the new layout at
+	// least so many times as long as the move takes.
 	repayingFactor = 10
 	// A repaired layout has at most maxRunsPerSeat runs of neighbours for each seat, and their mean
 	// length is at least minRun.

@@ -229,8 +229,9 @@ func (d *division) foothold(at moment) foothold {
 	return h
 }
 
-// mustLeave reports whether other work has its turn on a worker with drafts. Between two stretches,
-// it reports whether that holds for all sites.
+// mustLeave reports whether the loop must give way to other work. During a stretch, that is so if other
+// work has its turn on any worker with drafts. Between two stretches, other work must have its turn on
+// all sites.
 func (d *division) mustLeave() bool {
 	if d.limit != 0 || len(d.sites) == 0 {
 		return false

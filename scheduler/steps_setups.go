@@ -19,8 +19,9 @@ import (
 // maxSetups limits loopMark.setups.
 const maxSetups = 64
 
-// setupSum identifies the work by which a task changes a variable. A cell or method is known by its
-// code and arguments. The body of a set also has the version of its namespace, so its key stands in.
+// setupSum identifies the work by which a task changes a variable. For a cell or method, it is the hash
+// of the code and the arguments. For a set, it is the hash of the variable's key. The body of a set
+// would not do, because it includes the version of the namespace, which differs in each run.
 func setupSum(t *TaskRecord, key string) contentSum {
 	if t.Kind == Run {
 		return sumOfBytes(t.ReadBody())
@@ -59,9 +60,12 @@ func (d *namespaceStore) findSetups(name string, marks []*loopMark, tasks taskTa
 	return sums
 }
 
-// wasEmptiedBy reports whether a version has only emptied the variables of a loop, as the last step of
-// a script does. That step does not become a setup when the script begins anew in the same namespace.
-// But a reset without an ID between two loops does, unless the first loop has continued after one before.
+// wasEmptiedBy reports whether a version has done nothing but empty the variables of a loop. Many
+// scripts end with such a step. If the script then begins anew in the same namespace, that step must
+// not count as the setup of the new loop.
+//
+// A task without an ID is different, because it can be the reset between two loops. It counts as a
+// setup, unless the first loop has already continued after an earlier reset of that variable.
 func (m *loopMark) wasEmptiedBy(version Version) bool {
 	emptied := 0
 	for _, v := range m.variables {
@@ -74,8 +78,9 @@ func (m *loopMark) wasEmptiedBy(version Version) bool {
 	return m.knowsSetups && emptied == version.Changed
 }
 
-// repeatsSetup reports whether a task repeats the work from before round 1 as it gives a variable a
-// content. The removal of a namespace leaves no history, and many scripts begin with it.
+// repeatsSetup reports whether a task that changes a variable repeats the work from before round 1. sum
+// identifies the new content of the variable. The removal of a namespace always counts as such a
+// repetition. Many scripts begin with a removal, and it leaves no history in which to look for it.
 func (m *loopMark) repeatsSetup(t *TaskRecord, v *markedVariable, sum contentSum) bool {
 	switch k := t.link(); {
 	case !m.knowsSetups, k != nil && k.inLoop:

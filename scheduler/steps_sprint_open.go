@@ -40,7 +40,8 @@ func readSprintRest(r *wire.Reader) sprintRest {
 // skip keeps the rounds up to the given one in the log.
 func (r *sprintRest) skip(round uint64) { r.until = max(r.until, round) }
 
-// followSprint follows the end of a sprint. Each short one doubles the rest before the next.
+// followSprint records that a sprint has ended after the rounds from first to last. After a short
+// sprint, the loop runs some rounds as tasks. Each further short sprint doubles their number.
 func (r *sprintRest) followSprint(first, last uint64) {
 	if last-first+1 >= paidRounds {
 		r.setbacks = 0
@@ -50,8 +51,8 @@ func (r *sprintRest) followSprint(first, last uint64) {
 	r.setbacks = min(r.setbacks+1, maxSprintSetbacks)
 }
 
-// judgeForSprint keeps the next round of a loop in the log if a successful call of this round speaks
-// against a sprint.
+// judgeForSprint follows the success of a loop's task. If that task has created files or has taken
+// long, a sprint would not pay, so the next round runs as tasks too.
 func (l *stepStore) judgeForSprint(t *TaskRecord, c *Complete, level uint64) {
 	x := l.of(t)
 	if level < sprintedRounds || x == nil || x.stretch.every == 0 {

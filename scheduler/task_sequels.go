@@ -185,8 +185,9 @@ func (l sequelList) watch(t *TaskRecord, n *NamespaceRecord) {
 	if t.Options.unique() != nil {
 		x.watched |= keySuccess
 	}
-	// Answers and replaced timers are frequent, and keep other cautions. A message to a new object
-	// loses its caution when that object exists.
+	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced timers are
+	// frequent, and have another caution that lasts. A message to an object that does not exist yet needs
+	// its caution only until that object exists.
 	hasLastingCaution := t.mayBeSeen() || t.Source().Tied()
 	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
 		x.watched |= namespaceRemoval

@@ -47,8 +47,9 @@ func (n *Namespace) nameChange(ctx context.Context, q *api.SetKey, value []byte)
 	return nil
 }
 
-// gatherSets returns the receiver for the outcomes of a named set in one or several namespaces. The
-// caller must call tell after the last set. If the context has a receiver, its owner tells the user.
+// gatherSets returns a context that collects the outcomes of a named set in one or several namespaces.
+// The caller must call tell after the last set, to print one notice for all of them. If ctx already
+// collects outcomes, tell does nothing, because the creator of ctx tells the user.
 func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
 	if id == "" || rerun.SetsOf(ctx) != nil {
 		return ctx, func() {}

@@ -66,8 +66,9 @@ func (c *Client) withLoops(ctx context.Context, t *Task, err error) error {
 	return err
 }
 
-// noticesOfRepetition returns the lines about the earlier calls of a step that has run: where it was
-// skipped, or else how to start over after the conflict of its ID.
+// noticesOfRepetition returns the lines for a step whose ID has been used before. They name the
+// namespaces in which the step was skipped. If the farm has refused the ID where a loop has run, they
+// tell how to start over instead.
 func (s *step) noticesOfRepetition(ctx context.Context) []string {
 	if !s.mayExist {
 		return nil
@@ -206,9 +207,9 @@ func (c *Client) warningsOfRepetition(ctx context.Context, x *api.Step, rounds i
 	return list
 }
 
-// warnOfOlderLoop warns if a loop is about to begin where another one has outlived the finished loops
-// of its time. A script can stop in its second loop, and start again after 100 days. The farm has then
-// forgotten the first loop, which runs again on the variables of the second.
+// warnOfOlderLoop warns if a loop is about to begin in the namespace of a very old loop. For example, a
+// script stops in its second loop, and starts again after 100 days. The farm has forgotten the finished
+// first loop by then. That loop would run again, on the variables of the second.
 func (c *Client) warnOfOlderLoop(ctx context.Context, id, namespace string) (hasWarned bool) {
 	loops := c.namedLoopsIn(ctx, namespace)
 	if len(loops) == 0 {

@@ -42,7 +42,8 @@ const (
 	draftsPart    = 2
 )
 
-// draftsPartOfMachine divides the memory of the machine to give what draftsPart yields without --own-memory.
+// draftsPartOfMachine limits the loan of a worker with --own-memory. The drafts in its own process can
+// take a third of the machine's memory. draftsPart gives the same limit to a worker without that flag.
 const draftsPartOfMachine = 3
 
 // Limits limits the resources of attempts. A field that is zero has its default value.

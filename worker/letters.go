@@ -100,7 +100,8 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	return resp
 }
 
-// canBeContinued reports whether the response of a further letter can take over all that this one has.
+// canBeContinued reports whether a further letter can run after this response. The child sends one
+// response for all letters, so this response must have nothing that a merge would lose.
 func (resp *response) canBeContinued(req *request) bool {
 	isPlain := resp.failure == nil && !resp.retireChild && resp.condition == nsimport.Condition{}
 	if !isPlain || len(resp.delta.Delete)+len(resp.patches) > 0 {

@@ -29,8 +29,9 @@ func (m forMethods) Bind(ctx context.Context, items map[string][]byte, descripti
 	return nil, runner.TaskError{Failure: f}
 }
 
-// bindRefusal is the child's answer in place of a schema.Binding if the refusal has its own advice. A failure
-// of the child would arrive as one text, and the caller would add the advice for old code.
+// bindRefusal is the child's answer in place of a schema.Binding if the refusal has its own advice. An
+// ordinary failure would not do: it has only one text, to which the caller would add the general advice
+// for old code.
 type bindRefusal struct{ Refusal, Advice string }
 
 // maxRefusal limits each text of a bindRefusal, in bytes.

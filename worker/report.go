@@ -256,8 +256,9 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 // child that keeps the limits of package namespace stays below it.
 const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
-// decodeSubtasks returns the tasks that so many cells have submitted. It checks the limits again, because
-// the worker does not trust the child.
+// decodeSubtasks decodes the tasks that a child has submitted in one exchange. cells is the number of
+// cells in that exchange, each of which has its own limits. It checks these limits again, because the
+// worker does not trust the child.
 func decodeSubtasks(submits [][]byte, cells int) (subtasks []*api.Submit, f *outcome.Failure) {
 	size, arguments := 0, 0
 	for i, b := range submits[:min(len(submits), cells*taskopts.MaxMessages)] {

@@ -60,8 +60,10 @@ func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	return standsAlone && !k.call.orphaned && o.isServed(k)
 }
 
-// hasSequel reports whether the model has a reason for each caution that depends on what has followed
-// a failure. The generated histories of package scheduler check that none of these is missing.
+// hasSequel reports whether the model can explain the cautions of a failed task. It checks the three
+// cautions that need a later event: a retry, a namespace that was created again, or a later message
+// that has succeeded. It finds only cautions without a reason. The generated histories of package
+// scheduler find the missing ones.
 func (o *operator) hasSequel(k *expectedTask, codes []string) bool {
 	isUnfounded := func(code string) bool {
 		switch code {

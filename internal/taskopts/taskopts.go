@@ -208,7 +208,8 @@ func ChildID(parent string, n int) string {
 	return root + "/" + rest
 }
 
-// ChildPrefix describes the results of ChildID that have no hash. Up to the number count, each is the prefix and its number.
+// ChildPrefix lets a caller predict the results of ChildID. Each child with a number up to count has
+// the prefix and that number as its ID. Later children can have a hash in their IDs.
 func ChildPrefix(parent string) (prefix string, count int) {
 	const enoughDigits = 9
 	root, rest, _ := strings.Cut(parent, "/")

@@ -156,8 +156,8 @@ type Reader struct {
 	about string
 	notes []string
 	rules []string // see Rules
-	// choice is the result of ChoosingSource.Choice until the first record has been read. Before that, an error
-	// can mean that the user wants another table of the file.
+	// choice is the sentence of ChoosingSource.Choice. Errors before the first record end with it, because
+	// farm may be reading the wrong table of the file. It is empty after that record.
 	choice string
 
 	survey  *fileSurvey

@@ -51,7 +51,9 @@ type RuleSource interface {
 // ChoosingSource is a Source whose file can have several tables.
 type ChoosingSource interface {
 	Source
-	// Choice says which table farm has chosen, and how to choose another. It is empty if farm had no choice.
+	// Choice returns a sentence for the user that names the table which farm reads, and the flag that
+	// selects another table. For a workbook with several sheets, that flag is --sheet. The result is empty
+	// if farm did not have to choose.
 	Choice() string
 }
 

@@ -73,8 +73,10 @@ func appendLength(b []byte, number protowire.Number, length int) []byte {
 	return protowire.AppendVarint(b, uint64(length))
 }
 
-// UnmarshalPiece is the opposite of MarshalPiece. It gets the first bytes and the size of an encoding, and reports
-// whether that has a piece and nothing else. Only then does it call whole, whose result the piece keeps.
+// UnmarshalPiece is the opposite of MarshalPiece. It reports whether an encoding consists of one large
+// piece, and if so decodes it into m. It decides that from the first bytes and the size of the
+// encoding. Only then does it call whole for all bytes. The decoded piece shares the memory of these
+// bytes.
 func UnmarshalPiece(first []byte, size int, whole func() []byte, m proto.Message) bool {
 	path, _ := firstPiece(m)
 	if path == nil || size < minPieceBytes {

@@ -1,6 +1,7 @@
-// Package rerun has the words for a script that starts again, which the library, the command and the
-// notebook share. farm cannot know whether an old ID is meant to continue or to begin anew. So these
-// lines state what it has skipped and what differs, once for each command.
+// Package rerun has the messages for a script that starts again. The library, the command and the
+// notebook share them. A command with a used ID may be meant to continue the old work, or to begin
+// anew, and farm cannot know which. So each command tells the user once which work farm has skipped,
+// and what differs from the earlier run.
 package rerun
 
 import (

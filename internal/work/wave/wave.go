@@ -94,7 +94,8 @@ func DecodeBatch(p []byte) (*Batch, error) {
 	return b, r.Done()
 }
 
-// Exit is a reason why a worker ends a sprint. A greater one includes the effect of a smaller one.
+// Exit is a reason why a worker ends a sprint. The reasons are ordered: each has all effects of the
+// reasons before it.
 type Exit byte
 
 // Reasons to end a sprint.
@@ -102,8 +103,8 @@ const (
 	NoExit Exit = iota
 	// AfterRound asks for a store: a part has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
-	// FullWave means that the answer would exceed Batch.Room. From here on, the sprint ends with the wave, and the answer has
-	// neither letters nor notes.
+	// FullWave means that the answer would exceed Batch.Room. With this reason and all later ones, the
+	// sprint ends after the present wave, and the answer has neither letters nor notes.
 	FullWave
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask

@@ -252,8 +252,10 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 }
 
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
-// The report of a sprint has the messages of many calls, so it only loses its stretch. Its shortage
-// keeps the repeated rounds in the log.
+//
+// The report of a sprint has the messages of many calls, each of which may have kept its limits. So the
+// task does not fail, and the loop only loses its stretch. The shortage in the result makes the loop
+// repeat these rounds as tasks, without a sprint.
 func (d *Dispatcher) oversizedReport(c *scheduler.Complete) *scheduler.Complete {
 	status, shortage := scheduler.Permanent, ""
 	d.store.FSM.View(func(s *scheduler.State) {

@@ -7,9 +7,10 @@ import (
 	"farm/scheduler"
 )
 
-// addWaits names the other work for which the task or the loops of a reply wait. A view cannot do
-// that, because only a lasting wait counts, and a farm that waits writes no log time into its state.
-// limited is the token of the call if that has patterns.
+// addWaits adds to a reply for which other work its task or its loops wait. Only a long wait gets such
+// a text, so addWaits needs the present log time. The state alone does not have that time, because its
+// clock stands still while no entry is written. limited is the caller's token, or nil if it has no
+// patterns.
 func addWaits(r *api.Reply, s *scheduler.State, limited *scheduler.Token, now int64) {
 	v, loops := r.GetTask(), r.GetLoops().GetLoops()
 	if v != nil && s.IsLive(v.Id) {

@@ -170,8 +170,10 @@ func (p *Placement) removeBucket(b *bucket) {
 // and an owner for each task.
 const maxSpareBuckets = 16
 
-// mayBeSpare reports whether an empty bucket can stay. A Placement that was just loaded lacks that
-// bucket, so it must change no decision. That holds while nobody takes turns, and its share remembers none.
+// mayBeSpare reports whether an empty bucket can stay for reuse. A node that has just loaded its state
+// lacks that bucket, and must still make the same decisions. So the bucket stays only if it cannot
+// influence a turn: no job or loop takes turns, and the bucket's share has no record of an earlier
+// turn.
 func (p *Placement) mayBeSpare(b *bucket) bool {
 	ofOwner := b.subqueue.share.ofOwner
 	ordinary := p.defaultBucket.subqueue.key()

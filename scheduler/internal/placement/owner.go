@@ -152,8 +152,9 @@ func (r *requirement) sharesCounted(other *requirement) bool {
 	return slices.ContainsFunc(r.Names(), func(name string) bool { return other.Counted[name] > 0 })
 }
 
-// owesOwner reports whether the job or loop of another owner has its turn before a further task of
-// a single task's owner.
+// owesOwner reports whether a rival has the next turn, so that no further single task with the shares s
+// may start first. The rival must be a job or loop of another owner, whose share has no more running
+// attempts than s.
 func (s shares) owesOwner(rival shares) bool {
 	if s.role != Single || rival.role == Single || rival.ofOwner == nil {
 		return false

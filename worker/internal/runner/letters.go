@@ -8,8 +8,9 @@ const (
 	maxFurtherBytes = 1 << 20
 )
 
-// NextLetters returns the first ones of Further that can share the exchange of the attempt. suits reports whether the
-// process can run a call. The caller must hold the lock, and must not use the result without it.
+// NextLetters returns the letters at the beginning of Further that can run in the same exchange as the
+// attempt. suits reports whether the process can run a call. The caller must hold the lock, also while
+// it uses the result.
 func (r *Attempt) NextLetters(suits func(call string) bool) []wave.Letter {
 	size := 0
 	for i := range r.Further {

@@ -2,7 +2,8 @@ package subprocess
 
 import "time"
 
-// hold keeps the readers of an Output from its pipes. The zero value does not.
+// hold makes the readers of an Output wait before they read its pipes. The zero value lets them read at
+// once.
 type hold struct {
 	duration time.Duration
 	timer    *time.Timer   // ends the hold; nil until output has appeared

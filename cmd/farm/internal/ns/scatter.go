@@ -66,7 +66,8 @@ func (a *actions) runScatter(ctx context.Context, conn *connect.Connection, sele
 	return nil
 }
 
-// withoutRefused returns the error of a view without the conflicts that endSets reports, or nil if nothing is left.
+// withoutRefused removes the refused sets from the error of a view, because endSets reports them
+// together. It returns nil if no other namespace has failed.
 func withoutRefused(err error, sets *rerun.Sets) error {
 	all, isOfView := errors.AsType[*tasks.ViewError](err)
 	if !isOfView {

@@ -33,8 +33,10 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	return existing
 }
 
-// tellIfSkipped says that a submission has found a task that had already succeeded. earlier is the
-// result of tellKeptOptions. The answer alone can also describe the task of a repeated request.
+// tellIfSkipped tells the user that a task does not run again, because a task with its ID has already
+// succeeded. earlier is the task that had the ID before the submission, or nil. The farm's answer h is
+// not enough: if the client had to repeat its request, the answer can describe the task that this very
+// command has created.
 func (a *actions) tellIfSkipped(h *tasks.Submitted, earlier *tasks.Info) {
 	if h.Existing == tasks.Succeeded && earlier != nil {
 		a.io.Message("%s", rerun.SkippedTask(h.ID, cmp.Or(earlier.Finished, earlier.Submitted)))

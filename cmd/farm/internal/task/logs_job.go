@@ -18,8 +18,8 @@ import (
 // jobLogsPage is the number of tasks that one request of "farm logs JOB" lists.
 const jobLogsPage = 1000
 
-// jobLogsInstead prints the output of a job. ofTask is the error of the search for a task with that ID. It
-// is also the result if there is no such job.
+// jobLogsInstead prints the output of the job with an ID, after the search for a task with that ID has
+// failed. ofTask is the error of that search. jobLogsInstead returns it if there is no such job either.
 func (a *actions) jobLogsInstead(ctx context.Context, conn *connect.Connection, id string, ofTask error, follow, asJSON bool) error {
 	if !errors.Is(ofTask, tasks.ErrNotFound) {
 		return ofTask

@@ -54,9 +54,10 @@ type Attempt struct {
 	// InSprint means that the tracker has created the attempt for one wave, and that the leader does not know it. Nobody
 	// can watch its output. Its messages keep their arguments, however large, because most never enter a report.
 	InSprint bool
-	// Further has the letters that follow Work in a sprint. The executor may deliver the first ones in the same exchange
-	// with its process, and sets FurtherBegun to their number. It stops at a failure, so only the last letter
-	// that it has begun can have failed. The timeout and all limits count for each letter.
+	// Further has the letters that follow Work in a sprint. The executor may deliver some of them together
+	// with Work, in one exchange with its process. It takes them in order, and sets FurtherBegun to the
+	// number that it has begun. It stops at a failure, so only the last of these letters can have failed.
+	// Each letter gets the whole timeout, and its own limits.
 	Further      []wave.Letter
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own

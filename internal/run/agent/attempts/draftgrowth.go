@@ -34,8 +34,10 @@ func (m *keeperMemory) record(r *Report, isNewKeeper bool) {
 	}
 }
 
-// variableBytes estimates the size of the variables. A keeper has the old ones twice, and maps take
-// much more memory than their items. It has the new ones only once, until the store.
+// variableBytes estimates the size of the variables from the memory of their keeper. The keeper holds
+// two copies of the variables that it has already encoded, so half of that memory counts. That half can
+// exceed the size of the items, because maps take much more memory than their encoding. Memory that was
+// added since the last encoding counts in full, because it has no second copy before the store.
 func (ns *CachedNamespace) variableBytes() int64 {
 	held := max(ns.memory.held-runtimeBytes, 0)
 	old := min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))

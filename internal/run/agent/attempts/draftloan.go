@@ -11,8 +11,9 @@ package attempts
 // loanStep is the unit of a loan in bytes. Each change stops the process for a moment.
 const loanStep = 16 << 20
 
-// AllowLoan is for a worker whose own process has its memory apart from the offer. It lets that process
-// borrow from the offer. most is the limit for pinned bytes that the system sets, and setting names it.
+// AllowLoan lets the worker's own process borrow from the memory that the worker offers to tasks. Call
+// it only if the process has a memory limit of its own, apart from that offer. most is the greatest
+// number of pinned bytes that the system permits. setting names the source of that limit for messages.
 func (l *DraftLimits) AllowLoan(most int64, setting string) {
 	l.isApart = true
 	if offered := l.Offered * draftPercent / 100; offered <= most {

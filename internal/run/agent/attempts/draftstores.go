@@ -6,9 +6,12 @@ import "slices"
 // ones take turns, because a worker that lacks memory after the code has run must give up the result.
 // A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
 
-// mayEncode reports whether the store of a keeper fits beside the other stores: into the cache, and with
-// a third copy in the keeper into the offer. It never waits for ordinary rounds alone, because they can
-// take longer than a drain.
+// mayEncode reports whether a keeper can begin to encode its draft for a store. All running stores must
+// fit into the cache together. They must also fit into the offer, because each adds a third copy of the
+// variables to its keeper.
+//
+// A store waits only while another store is under way. It never waits just for tasks of ordinary
+// rounds, because these can take longer than a drain.
 func (t *Tracker) mayEncode(a *Attempt) bool {
 	d, bytes := &t.drafts, a.Namespace.variableBytes()
 	room := d.cacheBytes

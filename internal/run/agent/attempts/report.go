@@ -56,7 +56,8 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	}
 }
 
-// endUnrun reports an attempt in a namespace whose turn it is, and that needs no executor.
+// endUnrun ends an attempt with a report, without giving it to an executor. The attempt must be the
+// next one to run in its namespace.
 func (t *Tracker) endUnrun(a *Attempt, r Report) {
 	t.Start(a, nil, t.now) // it ends before anything can stop it
 	a.sign(&r)

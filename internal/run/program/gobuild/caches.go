@@ -18,8 +18,9 @@ import (
 // the fields of the calls. If no call empties the cache, the same read then returns an old answer for
 // ever. The tests of a program rarely have such a large object, so the deployment warns.
 
-// CheckCaches returns a warning for each read that fills caches, none of which any other method
-// assigns. One cache suffices, because it can be a flag that says whether the others are valid.
+// CheckCaches returns a warning for each read whose caches no call ever resets. A call that changes one
+// cache of the read prevents the warning, because that cache can be a flag that says whether the other
+// caches are valid.
 func (p *Package) CheckCaches(ctx context.Context) (warnings []string, err error) {
 	if !p.hasText(schema.ReadMark) || !p.hasText("farm:\"-\"") {
 		return nil, nil
@@ -61,8 +62,8 @@ type cacheUse struct {
 	changes    []*types.Var // it can change these, for example through a method or a pointer
 }
 
-// withCallees returns a function and all that it can call, except for reads. A call that uses a read
-// only fills the cache too.
+// withCallees returns a function and all functions that it can reach. Unless f is a read itself, the
+// search skips reads: a method that calls a read fills the cache, and does not reset it.
 func (f *cacheUse) withCallees() []*cacheUse {
 	all := []*cacheUse{f}
 	for i := 0; i < len(all); i++ {

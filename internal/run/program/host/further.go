@@ -69,7 +69,8 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 	return last
 }
 
-// hasLeftNothing reports whether the next call would find the process as after a response.
+// hasLeftNothing reports whether a call has succeeded, and has left no goroutines, open files or
+// changed folders behind. Only then can the next letter follow before the worker has seen a response.
 func (s *server) hasLeftNothing(d delivery) bool {
 	if d.result.Error != "" || !d.isQuiet || s.goroutines.leak() {
 		return false
@@ -77,7 +78,8 @@ func (s *server) hasLeftNothing(d delivery) bool {
 	return onlyComputes || !(s.folders.changed() || s.temp.hasNews() || s.files.leak())
 }
 
-// requestOf returns the request that a letter would have as the first one.
+// requestOf returns the request for a further letter. It is a copy of the first request, with the task,
+// the method and the arguments of the letter.
 func requestOf(first *protocol.Request, l *protocol.Letter) *protocol.Request {
 	req, method := *first, *first.Method
 	req.Task, req.Call, req.Method = l.Task, l.Call, &method
@@ -85,8 +87,11 @@ func requestOf(first *protocol.Request, l *protocol.Letter) *protocol.Request {
 	return &req
 }
 
-// beginLetter makes a letter the current task, and tells the worker. That frame leaves at once, because the letter can end
-// the process. beginLetter returns nil if the task before has done something that the worker must judge first.
+// beginLetter makes a letter the current task, and tells the worker. It sends that frame at once,
+// because the letter may crash the process.
+//
+// It returns nil if the previous task has submitted a task other than a post, or has removed its
+// namespace. The worker must then judge that task before another letter begins.
 func beginLetter(before *Task, req *protocol.Request) *Task {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()

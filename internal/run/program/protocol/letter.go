@@ -17,17 +17,19 @@ const (
 
 // MayBeginLetter reports whether an exchange that has allocated so many bytes can have a further letter.
 //
-// It also ends after a letter that prints, so that all its output belongs to the last letter. For that the worker leaves
-// output in its pipe for LettersTime. If the pipes are empty and that time has not passed, nothing was printed.
+// An exchange also ends after a letter that prints, so that all its output belongs to its last letter.
+// The process sees output in its own pipes, because the worker leaves it unread for LettersTime. So if
+// the pipes are empty and that time has not passed, nothing was printed.
 func MayBeginLetter(began time.Time, allocated int64) bool {
 	const stdout, stderr = 1, 2
 	hasNoOutput := quietpipe.IsEmpty(stdout) && quietpipe.IsEmpty(stderr) // before the look at the clock
 	return hasNoOutput && time.Since(began) < LettersTime && allocated < lettersAllocated
 }
 
-// Letter is a further message to the receiver of a request. The process can deliver the first ones, unless
-// the call before has failed or has left something behind. It sends FrameNextLetter before each of them.
-// The response has the result of the last call, and the changes of all.
+// Letter is a further message to the receiver of a request. The process delivers these letters in
+// order, and may stop before any of them. It always stops after a call that has failed or has left
+// something behind. It sends FrameNextLetter before each letter. The response has the result of the
+// last call, and the changes of all calls.
 type Letter struct {
 	Task, Call string
 	Arguments  [][]byte

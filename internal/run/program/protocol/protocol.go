@@ -51,7 +51,10 @@ const (
 	FrameTemp    = 9 // one of the following events; it needs Setting.ReadsTemp
 
 	// The following frames need Request.Method.
-	FrameBind  = 10 // the JSON of a schema.Receiver; the reply has the strings of schema.Binding.New, and then those of Instances, if any
+
+	// FrameBind describes the receiver's struct to the worker, as the JSON of a schema.Receiver. The reply
+	// has two lists of strings from schema.Binding: New, and then Instances unless that list is empty.
+	FrameBind  = 10
 	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing; see also Method.Object
 	FrameStore = 12 // a Change; there is no reply
 	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON. With
@@ -66,10 +69,12 @@ const (
 	FrameCancelTimer = 17
 	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
 	FrameVote = 18
-	// FramePost has the namespace, the function and the arguments of a message. Each argument is false and its bytes, or
-	// true if it repeats the last one that the call has posted in this position. There is no reply. It needs Method.Posts.
+	// FramePost has the namespace, the function and the arguments of a message. Each argument begins with
+	// a bool. False is followed by the bytes of the argument. True repeats the last argument that the call
+	// has posted in this position. There is no reply. It needs Method.Posts.
 	FramePost = 19
-	// FrameNextLetter says that the next one of Method.Further begins. There is no reply.
+	// FrameNextLetter tells the worker that the process begins to deliver the next letter in
+	// Method.Further. There is no reply.
 	FrameNextLetter = 20
 )
 

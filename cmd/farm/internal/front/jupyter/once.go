@@ -26,8 +26,8 @@ func (r *run) storeInTargets(s step, targets []string, values [][]byte, store fu
 	if s.options.onceID == "" {
 		return r.forEach(targets, store)
 	}
-	// The ID is new, because the seal decides whether the sets run. An earlier step can tell by it
-	// that they belong to a named setup, and do not take away its effect.
+	// The sets get a new ID in each run, because the seal decides whether they run. They still need an ID.
+	// Without one, a repeated step would warn that these sets have taken away its effect.
 	r.setID = tasks.NewID()
 	defer func() { r.setID = "" }()
 	sets := &rerun.Sets{ID: s.options.onceID, Variable: s.args[0]}
