@@ -180,10 +180,15 @@ const (
 )
 
 func (s Status) known(level uint64) bool {
-	if s == Elsewhere {
+	switch {
+	case s == Elsewhere:
 		return level >= ClientFolders
+	case s >= Success && s <= Stopped, s == Snoozed:
+		return true
+	case s == Blocked, s == Incomplete:
+		return level >= Transactions
 	}
-	return s >= Success && s <= Stopped || s == Snoozed || level >= Transactions && (s == Blocked || s == Incomplete) || level >= SickWorkers && s.faulted()
+	return level >= SickWorkers && s.faulted()
 }
 
 // Complete reports the end of an attempt. Step accepts it only from a current attempt: task,

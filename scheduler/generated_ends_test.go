@@ -29,7 +29,8 @@ func (h *history) mixesStretchesAndWorkers(command Command) bool {
 	case *WorkerUp:
 		changes = c.Worker != "h" && (c.Worker != "w0" || c.Offer.Ends != 0)
 	}
-	if (stretches && h.hasChangingWorkers) || (changes && h.hasStretches) {
+	meetsChanges, meetsStretches := stretches && h.hasChangingWorkers, changes && h.hasStretches
+	if meetsChanges || meetsStretches {
 		return true
 	}
 	h.hasStretches, h.hasChangingWorkers = h.hasStretches || stretches, h.hasChangingWorkers || changes

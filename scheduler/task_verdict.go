@@ -51,6 +51,8 @@ func (s *State) judgeReport(t *TaskRecord, c *Complete, n *NamespaceRecord) verd
 // completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
 // fails for this reason.
 func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
+	hasInvalidWait := c.Wait < 0 || c.Wait > maxDelay
+	hasEffects := !c.Delta.Empty() || len(c.Submits) > 0
 	switch {
 	case !c.Status.known(s.Level):
 		return refuse(Invalid, "the worker reported an unknown status")
@@ -58,7 +60,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 		return refuse(Invalid, "the worker reported a missing folder, but the task needs none")
 	case c.Status == Snoozed && n != nil:
 		return refuse(Invalid, "a task in a namespace cannot be put off")
-	case c.Status == Snoozed && (c.Wait < 0 || c.Wait > maxDelay || !c.Delta.Empty() || len(c.Submits) > 0):
+	case c.Status == Snoozed && (hasInvalidWait || hasEffects):
 		return refuse(Invalid, "a task can be put off for 0 to %d seconds", maxDelay/second)
 	case len(c.Outcome) > MaxOutcome:
 		c.Outcome = nil

@@ -154,7 +154,10 @@ func (s *State) endClaimsBehind(n *NamespaceRecord, at int) {
 func (s *State) reviewClaims(selects func(*TaskRecord) bool) {
 	affected := func(t *TaskRecord) bool {
 		waitsInLine := len(t.places) > 0 && t.State == Queued
-		return waitsInLine && selects(t) && (t.standing().claims() || t.needsClaim(s.Level))
+		if !waitsInLine || !selects(t) {
+			return false
+		}
+		return t.standing().claims() || t.needsClaim(s.Level)
 	}
 	for _, t := range s.live.where(affected) {
 		switch {

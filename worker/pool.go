@@ -213,7 +213,8 @@ func (e *cellExecutor) occupy(c *child) {
 func (e *cellExecutor) release(c *child, res result) {
 	c.process.link.Reset()
 	c.busy, c.checking = false, false
-	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.Exceeded() {
+	asksToRetire := res.response != nil && res.response.retireChild
+	if res.death != nil || asksToRetire || c.process.meter.Exceeded() {
 		e.retire(c)
 	}
 }

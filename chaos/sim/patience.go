@@ -266,8 +266,9 @@ func (c *checker) checkPatience() {
 				left, awaited, mayFollow = ofStretch, true, true
 			}
 			repeated := time.Duration(c.w.stats.Leaders-silence.leaders) * (unsavedWait + leaseTime)
+			onlyFollows := e.follower[id] && !mayFollow
 			switch waited := e.worked - silence.worked; {
-			case !awaited || (e.follower[id] && !mayFollow) || t.Cancelling:
+			case !awaited || onlyFollows || t.Cancelling:
 				c.w.fail("patience", "the silent worker %s has task %s, for which farm must not wait", w.ID, t.ID)
 			case waited > max(left, leaseTime)+repeated+ageError:
 				c.w.fail("patience", "farm has waited %v for task %s on %s, instead of %v", waited, t.ID, w.ID, left)

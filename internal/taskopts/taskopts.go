@@ -124,10 +124,12 @@ func checkDate(option string, t time.Time) error {
 }
 
 func (u *UniqueKey) check() error {
+	hasBoth := u.For > 0 && u.While != ""
+	hasKnownWhile := u.While == "" || u.While == "queued" || u.While == "running"
 	switch {
 	case u.Key == "" && *u != (UniqueKey{}):
 		return optionError("Unique", "the key is missing")
-	case u.For < 0 || u.For > 0 && u.While != "" || u.While != "" && u.While != "queued" && u.While != "running":
+	case u.For < 0 || hasBoth || !hasKnownWhile:
 		return optionError("Unique", "set either While to queued or running, or For to a positive duration")
 	}
 	return nil

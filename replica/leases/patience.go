@@ -198,7 +198,10 @@ func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
 // A proxy can close the connection of a worker that lives. That only costs a cell its work, but a
 // handler would continue beside the next attempt.
 func (v *review) dead(w *scheduler.Worker, x *Session) bool {
-	return x != nil && x.hungUp && !x.hasHandlers || w.Node != "" && v.NodeEnded != nil && v.NodeEnded(w.Node)
+	if x != nil && x.hungUp && !x.hasHandlers {
+		return true
+	}
+	return w.Node != "" && v.NodeEnded != nil && v.NodeEnded(w.Node)
 }
 
 // earnedWait returns the whole wait for work that has begun at a log time, and the part of it that is

@@ -345,7 +345,9 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 	}
 	kind, text, formula := attribute(start, "t"), stored.text, stored.formula
 	// Libraries that cannot calculate store no value, or 0 and the request for a calculation.
-	if formula && (!stored.hasValue || text == "" && kind != "str" || text == "0" && s.uncalculated) {
+	isEmpty := !stored.hasValue || (text == "" && kind != "str")
+	isPlaceholder := text == "0" && s.uncalculated
+	if formula && (isEmpty || isPlaceholder) {
 		return 0, fmt.Errorf("has a formula without a value in cell %s%d; farm calculates nothing, so open the workbook in a spreadsheet and save it", columnLetters(column), s.number)
 	}
 	if formula && s.uncalculated {

@@ -86,7 +86,11 @@ func (set *needsSet) admits(w *Worker) bool {
 
 // suits reports whether a task could run on the worker, now or later.
 func (w *Worker) suits(needs []string, asked resources.Amounts) bool {
-	return (w.takes() || w.capacity.Away) && w.fits(needs) && (asked.None() || w.offer.Covers(asked))
+	isUsable := w.takes() || w.capacity.Away
+	if !isUsable || !w.fits(needs) {
+		return false
+	}
+	return asked.None() || w.offer.Covers(asked)
 }
 
 // remainsAfter reports whether a worker remains for a task after rule i, if the rules in heeded apply before it.

@@ -113,7 +113,13 @@ func (p *Placement) IsWithinLimits(t *Task) bool {
 		return !blocked
 	}
 	sub, k := t.bucket.subqueue, t.bucket.key
-	return allows(&sub.queue.limiter) && (k == nil || allows(&k.limiter)) && (sub.job == nil || allows(&sub.job.limiter))
+	switch {
+	case !allows(&sub.queue.limiter):
+		return false
+	case k != nil && !allows(&k.limiter):
+		return false
+	}
+	return sub.job == nil || allows(&sub.job.limiter)
 }
 
 // startAttempt counts an attempt that was booked.

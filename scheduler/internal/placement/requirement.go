@@ -148,7 +148,11 @@ func (w *Worker) hasSlot() bool {
 
 // canStart reports whether a task with the requirement could start on the worker at once.
 func (w *Worker) canStart(r *requirement, now int64) bool {
-	return w.hasSlot() && (w.reserved == nil || r.class == uncounted) && w.outlives(r, now) && w.sum.Fits(w.offer.Amounts, int(w.capacity.Slots), r.Amounts)
+	if !w.hasSlot() {
+		return false
+	}
+	isOpen := w.reserved == nil || r.class == uncounted
+	return isOpen && w.outlives(r, now) && w.sum.Fits(w.offer.Amounts, int(w.capacity.Slots), r.Amounts)
 }
 
 // gains has the last workers that may have gained capacity. A subqueue for which no worker had capacity only needs

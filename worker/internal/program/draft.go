@@ -54,7 +54,8 @@ func (x *execution) planKeeping() {
 	if x.process == nil { // the process of a dropped draft must not use memory beside its successor
 		x.dropIdle((*process).isAbandoned)
 	}
-	x.method.mayKeep = !x.method.encodes && x.attempt.MayKeep() && (x.method.hasKeeper || x.hasPlaceForKeeper())
+	isPermitted := !x.method.encodes && x.attempt.MayKeep()
+	x.method.mayKeep = isPermitted && (x.method.hasKeeper || x.hasPlaceForKeeper())
 	x.method.collects = x.method.mayKeep && x.Agent.MustCollect(x.attempt.Attempt)
 }
 

@@ -55,7 +55,9 @@ func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, 
 		return
 	}
 	slots := o.slotsOf(s.Workers)
-	enough := o.Concurrency > 0 && slots >= o.Concurrency || total > 0 && int64(slots) >= total
+	reachesLimit := o.Concurrency > 0 && slots >= o.Concurrency
+	runsAllInputs := total > 0 && int64(slots) >= total
+	enough := reachesLimit || runsAllInputs
 	if slots > 0 && !enough {
 		a.io.Message(`-j %d: the workers for this job have only %d %s, and a slot runs one input at a time; --slots of "farm dev" or "farm worker" gives them more`,
 			max(o.Concurrency, 0), slots, console.Plural(slots, "slot"))

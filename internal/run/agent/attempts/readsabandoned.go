@@ -123,7 +123,11 @@ func (t *Tracker) delaysOtherObject(a *Attempt) bool {
 // excludesReads reports whether reads of the same object wait for the end of a read.
 func (t *Tracker) excludesReads(a *Attempt) bool {
 	c := a.readOf
-	return len(c.waiting) > 0 && (a.hasTurnOfLarge() || (a.HoldsUnits && slices.Contains(t.reads.refused, c)))
+	if len(c.waiting) == 0 {
+		return false
+	}
+	holdsWantedUnits := a.HoldsUnits && slices.Contains(t.reads.refused, c)
+	return a.hasTurnOfLarge() || holdsWantedUnits
 }
 
 // keepsWaitingFor reports whether all waiting reads of a copy let an abandoned read run on.

@@ -13,7 +13,8 @@ func (t *Tracker) Decline(a *Attempt) {
 // the running attempts for which endsAtOnce is true.
 func (t *Tracker) ReturnUnfinished(endsAtOnce func(*Attempt) bool) {
 	for _, a := range t.attemptsAndCalls() {
-		if a.State == Reported && !a.sent || a.State == Running && endsAtOnce(a) {
+		hasUnsentReport := a.State == Reported && !a.sent
+		if hasUnsentReport || (a.State == Running && endsAtOnce(a)) {
 			t.void(a) // with the later attempts of its namespace, which the leader revokes
 			t.Return(a)
 		}
