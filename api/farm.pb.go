@@ -15334,8 +15334,10 @@ type Complete struct {
 	// the user. The loop then stores, and runs ordinary rounds for a while. Ignored below feature level 11.
 	Shortage string `protobuf:"bytes,1240,opt,name=shortage,proto3" json:"shortage,omitempty"`
 	// Only with StepPlace.reports_sprint: encoded outcomes of the member's calls in the last wave, if the leader has not heard them.
-	Notes         [][]byte `protobuf:"bytes,1260,rep,name=notes,proto3" json:"notes,omitempty"`
-	Storing       int64    `protobuf:"varint,39,opt,name=storing,proto3" json:"storing,omitempty"` // for a task of a step: the time after took in which the worker has hashed and uploaded chunks
+	Notes [][]byte `protobuf:"bytes,1260,rep,name=notes,proto3" json:"notes,omitempty"`
+	// Only with DRAFT_LOST and StepPlace.reports_sprint: the messages of the last wave do not fit into one report.
+	Oversized     bool  `protobuf:"varint,1261,opt,name=oversized,proto3" json:"oversized,omitempty"`
+	Storing       int64 `protobuf:"varint,39,opt,name=storing,proto3" json:"storing,omitempty"` // for a task of a step: the time after took in which the worker has hashed and uploaded chunks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15585,6 +15587,13 @@ func (x *Complete) GetNotes() [][]byte {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *Complete) GetOversized() bool {
+	if x != nil {
+		return x.Oversized
+	}
+	return false
 }
 
 func (x *Complete) GetStoring() int64 {
@@ -22077,7 +22086,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xea\a\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x89\b\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -22110,7 +22119,8 @@ const file_farm_proto_rawDesc = "" +
 	"\astretch\x18\x1f \x01(\x04R\astretch\x12\x14\n" +
 	"\x05draft\x18  \x01(\x04R\x05draft\x12\x1b\n" +
 	"\bshortage\x18\xd8\t \x01(\tR\bshortage\x12\x15\n" +
-	"\x05notes\x18\xec\t \x03(\fR\x05notes\x12\x18\n" +
+	"\x05notes\x18\xec\t \x03(\fR\x05notes\x12\x1d\n" +
+	"\toversized\x18\xed\t \x01(\bR\toversized\x12\x18\n" +
 	"\astoring\x18' \x01(\x03R\astoring\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +

@@ -42,7 +42,7 @@ var needed = map[string][]string{
 	"the simulator tells a kept worker from an idle one":                    {"scheduler.Worker.IsKeptFrom"},
 	"the leader runs the rounds of a stretch outside the log": {
 		"scheduler.AdvanceSprint", "scheduler.SprintNote", "scheduler.SprintEnd", "scheduler.SprintInfo", "scheduler.State.Sprints",
-		"scheduler.SprintBegan", "scheduler.SprintDropped", "scheduler.Complete.Notes",
+		"scheduler.SprintBegan", "scheduler.SprintDropped", "scheduler.Complete.Notes", "scheduler.Complete.Oversized",
 		"scheduler.Draft.OpensSprint", "scheduler.Draft.ReportsSprint", "scheduler.Draft.LastWave", "scheduler.Draft.Unheard",
 		"replica/leases.Roster.ReceivePieces", "replica/leases.Roster.SprintCommands",
 		"replica/leases.Roster.HoldSprints", "replica/leases.Roster.RunsSprints",

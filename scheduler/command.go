@@ -254,6 +254,8 @@ type Complete struct {
 	// Notes has the outcomes of a member's calls in the last wave of a sprint, see SprintEnd.Unheard. It needs
 	// feature level 11, unless it is empty.
 	Notes [][]byte
+	// Oversized means with DraftLost that the report of a sprint would not fit into the log. It needs feature level 11.
+	Oversized bool
 }
 
 // AttemptRef identifies an attempt of a task.

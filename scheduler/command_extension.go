@@ -21,7 +21,8 @@ const (
 	extStoreEvery = 13 // OpenStep.StoreEvery
 	extShortage   = 16 // Complete.Shortage
 	extNotes      = 20 // Complete.Notes
-	extNewest     = extNotes
+	extOversized  = 21 // Complete.Oversized
+	extNewest     = extOversized
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -151,6 +152,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 		}
 		w.put(extNotes, value)
 	}
+	if c.Oversized {
+		w.put(extOversized, nil)
+	}
 	return w.out
 }
 
@@ -171,6 +175,8 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 			c.Notes = append(c.Notes, value.Bytes())
 		}
 		return len(c.Notes) > 0
+	case extOversized:
+		c.Oversized = true
 	default:
 		return false
 	}

@@ -108,21 +108,23 @@ func (x *stepRecord) countSprintedWaves(message, parent *TaskRecord) {
 // lossAroundSprint is the part of lossInReport for the tasks that open or report a sprint.
 //
 // A report with the messages of many calls can exceed a limit that each call has kept. That is no
-// failure of the loop. The log therefore repeats these rounds itself, and judges each call.
+// failure of the loop. The log therefore repeats these rounds itself, and judges each call. The next
+// sprint may end in the same way, so the loop first stores some ordinary rounds, as after a shortage of memory.
 func (x *stepRecord) lossAroundSprint(t *TaskRecord, c *Complete, checked Result) string {
 	hasRunCode := len(c.Submits) > 0 || c.Files != nil
 	if x.opensSprint(t) && hasRunCode {
 		return "worker " + t.Worker + " has run code in a task that only loads namespace " + t.Namespace
 	}
-	if !x.reportsSprint(t) {
+	isOversized := c.Oversized || checked.Code == Limit
+	if !x.reportsSprint(t) || !isOversized {
 		return ""
 	}
-	lacksRoom := c.Status == DraftLost && c.Shortage != "" // the worker or the leader has found the report too large
-	if checked.Code == Limit || lacksRoom {
-		x.stretch.rest.skip(x.round)
+	h := &x.stretch
+	cause := "the messages and the output of namespace " + t.Namespace + " in one wave did not fit into the log at once"
+	h.rest.skip(x.round)
+	h.beginShortage(cause)
+	if c.Oversized {
+		return cause + ": " + c.Cause
 	}
-	if checked.Code == Limit {
-		return "the messages of namespace " + t.Namespace + " did not fit into the log at once: " + checked.Detail
-	}
-	return ""
+	return cause + ": " + checked.Detail
 }

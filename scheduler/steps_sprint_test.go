@@ -561,17 +561,34 @@ func TestReportOfASprintHasTheMessagesOfManyCalls(t *testing.T) {
 }
 
 func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
-	s := newSprint(t)
-	s.endSprint(9, SprintEnd{Wave: 1})
-	s.refused(s.reportWithMessages(maxUndelivered+1), Stale, "is lost")
-	s.wantSprintFrom(10)
-	s.sprintToSuccess()
-	s.wantLosses(1, "did not fit into the log at once")
+	const cause = "the messages and the output of namespace c0 in one wave did not fit into the log at once"
+	for detail, report := range map[string]func(*stretchScene) *Complete{
+		"the task submits": func(s *stretchScene) *Complete { return s.reportWithMessages(maxUndelivered + 1) },
+		"it has sent too much": func(s *stretchScene) *Complete {
+			c := s.reportIn("c0")
+			c.Status, c.Oversized, c.Cause = DraftLost, true, "it has sent too much"
+			return c
+		},
+	} {
+		t.Run(detail, func(t *testing.T) {
+			s := newSprint(t)
+			s.endSprint(25, SprintEnd{Wave: 1})
+			s.refused(report(s), Stale, "is lost")
+			s.runToRound(5)
+			s.wantRounds(Running, 4)
+			if got := s.loop().StoresBecause; got != cause {
+				t.Errorf("the loop stores because %q", got)
+			}
+			s.wantSprintFrom(26)
+			s.sprintToSuccess()
+			s.wantLosses(1, cause+": "+detail)
+		})
+	}
 }
 
 // A process that dies after an hour must not cost many hours of rounds in the log.
-func TestOnlyAShortageKeepsTheLostRoundsInTheLog(t *testing.T) {
-	for shortage, next := range map[string]uint64{"": 3, "too many messages": 26} {
+func TestOtherLossesKeepNoRoundsInTheLog(t *testing.T) {
+	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + roundsAfterShortage} {
 		s := newSprint(t)
 		s.endSprint(25, SprintEnd{Wave: 1})
 		c := s.reportIn("c0")

@@ -35,10 +35,13 @@ func (l *stepStore) recordShortage(t *TaskRecord, c *Complete, at moment) {
 	if x == nil || x.stretch.every == 0 {
 		return
 	}
-	h := &x.stretch
-	h.shortage.text = fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage)
-	h.shortage.rounds = roundsAfterShortage << min(h.inRow, maxShortageDoublings)
+	x.stretch.beginShortage(fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage))
 	l.changed(x, at.now)
+}
+
+// beginShortage makes the next rounds ordinary ones. The user sees the reason.
+func (h *stretches) beginShortage(reason string) {
+	h.shortage = shortage{text: reason, rounds: roundsAfterShortage << min(h.inRow, maxShortageDoublings)}
 }
 
 func (m *shortage) lasts() bool { return m.rounds > 0 }

@@ -436,7 +436,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
-		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes}
+		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}

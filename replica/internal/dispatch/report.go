@@ -45,7 +45,7 @@ func (x *session) fitToLevel(c *api.Complete) *api.Complete {
 		c.Shortage = ""
 	}
 	if !feature.Sprints.In(level) {
-		c.Notes = nil
+		c.Notes, c.Oversized = nil, false
 	}
 	c.Shortage = text.Clip(c.Shortage, maxShortage)
 	return c

@@ -254,18 +254,18 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
 //
 // The report of a sprint has the messages of many calls, each of which may have kept its limits. So the
-// task does not fail, and the loop only loses its stretch. The shortage in the result makes the loop
-// repeat these rounds as tasks, without a sprint.
+// task does not fail, and the loop only loses its stretch. Complete.Oversized makes the loop repeat
+// these rounds as tasks, without a sprint.
 func (d *Dispatcher) oversizedReport(c *scheduler.Complete) *scheduler.Complete {
-	status, shortage := scheduler.Permanent, ""
+	status := scheduler.Permanent
 	d.store.FSM.View(func(s *scheduler.State) {
 		if s.IsLive(c.Task) && s.DraftOf(s.Task(c.Task)).ReportsSprint != 0 {
-			status, shortage = scheduler.DraftLost, "the messages and the output of a namespace in one wave do not fit into a report"
+			status = scheduler.DraftLost
 		}
 	})
 	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
 	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: status, Shortage: shortage, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
+		Status: status, Oversized: status == scheduler.DraftLost, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the

@@ -571,8 +571,8 @@ func TestManyUndeliveredMessages(t *testing.T) {
 		w, task := ended(t, slices.Repeat([]*api.Submit{messageTo("c2")}, count))
 		w.wantNoCall()
 		c := w.take(task)
-		isExplained := len(c.Submits) == count || c.Shortage != ""
-		if c.Ending != want || !isExplained || w.namespaces["c0"].sprinter != nil {
+		isExplained := len(c.Submits) == count || c.Oversized
+		if c.Ending != want || !isExplained || c.Shortage != "" || w.namespaces["c0"].sprinter != nil {
 			t.Errorf("%d messages: %v with %d subtasks", count, c.Ending, len(c.Submits))
 		}
 	}

@@ -106,8 +106,8 @@ func lostReport(cause string) Report {
 
 // tooManyMessages returns a loss that makes the loop run ordinary rounds for a while.
 func tooManyMessages(count int) Report {
-	r := lostReport(fmt.Sprintf("the %d messages of a namespace in one wave do not fit into a report", count))
-	r.Shortage = r.Cause
+	r := lostReport(fmt.Sprintf("it has sent %d messages", count))
+	r.Oversized = true
 	return r
 }
 
