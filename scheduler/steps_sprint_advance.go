@@ -34,7 +34,7 @@ type SprintEnd struct {
 	Wave    uint64   // 0 for the parts
 	Unheard []string // workers whose notes of this wave come with their reports, in Complete.Notes
 	Elapsed int64    // since the beginning of the round
-	IsFull  bool     // the messages of the wave exceed the leader's memory for sprints
+	IsFull  bool     // the messages of the wave exceed a limit of the leader or of a worker
 }
 
 func (c *AdvanceSprint) row() row { return nodeRules.of(c) }
@@ -120,7 +120,7 @@ func (l *stepStore) recordProgress(x *stepRecord, c *AdvanceSprint, at moment) {
 }
 
 // fullWaveNotice is the warning of a loop whose sprint has ended with SprintEnd.IsFull.
-const fullWaveNotice = "the messages of a round do not fit into the leader's memory, so they pass through the log, which is much slower: " +
+const fullWaveNotice = "the messages of a round are too many or too large to stay in memory, so they pass through the log, which is much slower: " +
 	"send fewer or smaller messages in each round"
 
 // endSprint lets createParts create the parts that report the present round.

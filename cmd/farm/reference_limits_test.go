@@ -213,6 +213,7 @@ var limitTables = []struct {
 		{"`--store-every`", "tasks.maxStoreEvery", "time"},
 		{"messages of all [rounds without tasks](steps.md#rounds-without-tasks) in the leader's memory; more become tasks", "replica/leases.sprintMemory", "bytes"},
 		{"those that one worker sends to others at once", "replica/leases.answerRoom", "bytes"},
+		{"those that the namespaces of one loop on the same worker send to each other at once", "internal/run/agent/attempts.maxLocalBytes", "bytes"},
 		{"messages of one such loop that are on their way at once", "replica/leases.maxWaveLetters", "number"},
 		{"output that a loop keeps; the oldest goes first", "scheduler.maxJournalOutput", "bytes"},
 		{"values of a loop's rounds; further ones thin the series", "scheduler.maxPoints", "number"},

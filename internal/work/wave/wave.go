@@ -103,8 +103,9 @@ const (
 	NoExit Exit = iota
 	// AfterRound asks for a store: a part has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
-	// FullWave means that the answer would exceed Batch.Room. With this reason and all later ones, the
-	// sprint ends after the present wave, and the answer has neither letters nor notes.
+	// FullWave means that the answer would exceed Batch.Room, or that the letters which stay on the worker
+	// are too large. With this reason and all later ones, the sprint ends after the present wave, and the
+	// answer has neither letters nor notes.
 	FullWave
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask

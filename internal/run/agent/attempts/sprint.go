@@ -46,10 +46,14 @@ type sprint struct {
 
 	busy      int       // members that have a call
 	delivered uint64    // letters of the wave
-	local     uint64    // letters that the wave has sent to members on this worker
 	exit      wave.Exit // the greatest one so far
 	ended     bool      // the leader has sent wave.End
 	unheard   bool      // the leader lacks the notes of the last wave
+
+	// These fields describe the letters that the wave has sent to members on this worker.
+	local      uint64 // their number
+	localBytes int
+	lastLocal  wave.Letter
 
 	outgoing []wave.Letter   // only its memory outlasts an answer
 	senders  [][]wave.Letter // likewise for deliver

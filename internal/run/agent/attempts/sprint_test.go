@@ -558,6 +558,33 @@ func TestAnswerKeepsToItsRoom(t *testing.T) {
 	}
 }
 
+func TestLocalLettersHaveALimit(t *testing.T) {
+	const fitting = 256
+	memory := make([]byte, maxLocalBytes/fitting+2*fitting)
+	distinct := func(count int) (list []*api.Submit) { // the arguments are equal, but begin at different addresses
+		for i := range count {
+			list = append(list, messageTo("c1", memory[i:][:maxLocalBytes/fitting]))
+		}
+		return list
+	}
+	for name, c := range map[string]struct {
+		subtasks []*api.Submit
+		want     wave.Exit
+	}{
+		"at the limit": {distinct(fitting), wave.NoExit},
+		"beyond it":    {distinct(fitting + 1), wave.FullWave},
+		"a broadcast":  {slices.Repeat(distinct(1), fitting+1), wave.NoExit},
+	} {
+		w := sprinting(t)
+		w.runParts(sending(messageTo("c0", memory))) // each wave has the whole limit
+		w.tell(w.batch(wave.Run, 5, 1))
+		w.endCall(w.startCall(), sending(c.subtasks...))
+		if a := w.takeAnswer(); a.Exit != c.want {
+			t.Errorf("%s: the exit is %d, want %d", name, a.Exit, c.want)
+		}
+	}
+}
+
 // ended returns a worker whose member c0 has sent subtasks in the last wave, and the ID of the reporting task.
 func ended(t *testing.T, subtasks []*api.Submit) (*sprintWorker, string) {
 	w := sprinting(t)

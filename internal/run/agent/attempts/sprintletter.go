@@ -9,6 +9,10 @@ import (
 	"farm/internal/work/wave"
 )
 
+// maxLocalBytes limits the arguments of the letters that one wave sends to members on the same worker. The
+// leader never sees these letters, so its limits do not count them.
+const maxLocalBytes = 256 << 20
+
 // collect keeps the subtasks of a call until the next wave.
 func (m *member) collect(subtasks []*api.Submit) {
 	s := m.sprint
@@ -21,9 +25,31 @@ func (m *member) collect(subtasks []*api.Submit) {
 		}
 		m.letters = append(m.letters, wave.Letter{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
 		if s.byPosition[to] != nil {
-			s.local++
+			s.countLocal(m.letters[len(m.letters)-1])
 		}
 	}
+}
+
+// countLocal counts a letter that stays on this worker.
+func (s *sprint) countLocal(l wave.Letter) {
+	s.local++
+	s.localBytes += unsharedBytes(l.Inputs, s.lastLocal.Inputs) + unsharedBytes(l.Encoded, s.lastLocal.Encoded)
+	s.lastLocal = l
+	if s.localBytes > maxLocalBytes {
+		s.exitWith(wave.FullWave)
+	}
+}
+
+// unsharedBytes returns the size of the arguments that do not use the memory of the previous letter's arguments.
+// So a broadcast counts once.
+func unsharedBytes(arguments, previous [][]byte) (size int) {
+	for i, b := range arguments {
+		isShared := i < len(previous) && len(b) > 0 && len(b) == len(previous[i]) && &b[0] == &previous[i][0]
+		if !isShared {
+			size += len(b)
+		}
+	}
+	return size
 }
 
 // isLetter reports whether a wave.Letter and the patterns of its receiver say all that a subtask says. A false "no"
