@@ -28,6 +28,7 @@ type mixModel struct {
 	hashes [mixMembers + 1]int // the last one is outside the group
 	output []string
 	sent   [mixMembers][]mixMessage // by sender
+	parts  [mixMembers][]int        // the hash of each member after each of its parts
 }
 
 type mixMessage struct{ to, value, wave int }
@@ -40,6 +41,7 @@ func runMixModel(seed, rounds int) *mixModel {
 	for round := 1; round <= rounds; round++ {
 		for me := range mixMembers {
 			m.act(me, round, 0)
+			m.parts[me] = append(m.parts[me], m.hashes[me])
 		}
 		for range 4 {
 			wave := slices.Concat(m.sent[:]...)
@@ -182,6 +184,7 @@ func TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog(t *testing.T) {
 		{"methods", func(l *mixLoop) { l.runsToItsVote(false) }},
 		{"cells", func(l *mixLoop) { l.runsToItsVote(true) }},
 		{"failure", (*mixLoop).failsInItsLastWave},
+		{"files", (*mixLoop).writesFiles},
 		{"others", (*mixLoop).meetsOtherCommands},
 	} {
 		t.Run(row.id, func(t *testing.T) {
@@ -219,6 +222,35 @@ func (l *mixLoop) failsInItsLastWave() {
 	l.want(0, "", "", "set", l.id+"3", "BadRound", "0")
 	l.want(0, "", "after round 7, in which all namespaces voted", l.command("1h", "--resume", "{}")...)
 	l.wantModel()
+}
+
+// A file makes the loop store after its round. Most of these rounds also return to the log in one of their
+// waves. The first of them fails in its last wave, so its file must appear only after the repair.
+func (l *mixLoop) writesFiles() {
+	l.begin(false, mixRounds)
+	l.code[1] = "Mix.Film"
+	out := l.TempDir()
+	wantFrames := func(roundsOfMember map[int][]int) {
+		l.Helper()
+		model := runMixModel(l.seed, mixRounds)
+		for me := range mixMembers {
+			var want []string
+			for _, round := range roundsOfMember[me] {
+				want = append(want, fmt.Sprintf("frame-%d=%d", round, model.parts[me][round-1]))
+			}
+			if got := filesIn(filepath.Join(out, fmt.Sprint(l.id, me))); got != strings.Join(want, " ") {
+				l.Errorf("member %d has the files %q, want %q", me, got, want)
+			}
+		}
+	}
+	l.want(0, "", "", "set", l.id+"2", "BadRound", "12")
+	l.want(exitFailed, "", "has failed in round 12 of", l.command("1h", "--out-dir", out)...)
+	wantFrames(nil)
+	l.want(0, "", "", "set", l.id+"2", "BadRound", "0")
+	l.want(0, "", "in which all namespaces voted", l.command("1h", "--out-dir", out, "--resume", "{}")...)
+	wantFrames(map[int][]int{1: {12, 24, 36, 48}, 3: {47}})
+	l.wantModel()
+	l.wantNoLoss(l.id, "")
 }
 
 // Each command meets a sprint in a wave that chance decides.
