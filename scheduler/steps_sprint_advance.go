@@ -92,7 +92,7 @@ func (l *stepStore) advanceSprint(c *AdvanceSprint, at moment) Result {
 		return Result{Code: Duplicate}
 	case !isNext || !c.fits(x):
 		lost = "the leader has miscounted the rounds since the last store"
-	case c.Round > x.rounds:
+	case c.Round > x.rounds: // the state has not known this round when it accepted the new number, and no draft can go back
 		lost = "a command has lowered its rounds below the round that it had reached"
 	default:
 		l.recordProgress(x, c, at)
