@@ -97,7 +97,7 @@ func (l *stepStore) submitLimits(t *TaskRecord, level uint64) (count, bytes int)
 	return submitLimit(level), MaxSubmitBytes
 }
 
-// countSprintedWaves lets the chain of a new message include the waves that have run outside the log.
+// countSprintedWaves adds the waves that have run outside the log to the depth of a new message.
 // So an endless exchange of messages ends at the same wave as without a sprint.
 func (x *stepRecord) countSprintedWaves(message, parent *TaskRecord) {
 	if x.reportsSprint(parent) {

@@ -15,7 +15,7 @@ type SprintInfo struct {
 	Last  uint64
 	Until int64
 
-	Stops         bool // a person waits for the end of the round
+	Stops         bool // a user has stopped the loop, and waits for the end of the round
 	EndsWithRound bool
 	EndsWithWave  bool   // the farm would refuse or hold back the next calls
 	Lost          string // the cause for which the stretch is lost, or empty

@@ -12,8 +12,10 @@ import (
 // each, and sorts their letters into the next batches. It runs no rule of tasks. Whatever is unusual ends
 // the sprint, and the log continues from its last wave.
 //
-// Workers keep what they have sent until the next wave. So the leader can end a sprint at any moment, and
-// forget all letters: while a call hangs, while a stream is broken, or when its memory is full.
+// The leader never has the only copy of a letter. The sender's worker keeps each letter until it gets the
+// batch of a later wave. If the sprint ends first, that worker submits the letter to the log. So the leader can
+// end a sprint at any moment, and drop its own copies. It does that when a call hangs, when a stream breaks,
+// or when its memory is full.
 //
 //	sprint.go          the waves of one sprint
 //	sprint_answer.go   answers arrive in pieces
@@ -27,10 +29,10 @@ const (
 	longWave = 5 * time.Second
 	// heldWave replaces longWave while the leader wants to hand over.
 	heldWave = time.Second
-	// maxWaveLetters limits the letters of one wave, including those that stay on their workers. The limits of
-	// the log then stop an exchange that grows without end.
+	// maxWaveLetters limits the letters of one wave, including the letters that stay on their workers. A larger
+	// wave returns to the log, whose limits stop an exchange that grows without end.
 	maxWaveLetters = 500_000
-	// lastWave is the last wave that a sprint runs in one round. The log then ends the chain of messages.
+	// lastWave is the last wave that a sprint runs in one round. The log then refuses a longer chain of messages.
 	lastWave = scheduler.MaxMessageDepth - 1
 )
 
@@ -58,9 +60,9 @@ type sprint struct {
 	place                 wave.Place
 	roundBegan, waveBegan time.Time
 	awaited               int       // answers
-	exit                  wave.Exit // the greatest that a worker or the memory has asked for
+	exit                  wave.Exit // the strongest reason to end the sprint so far
 
-	// These fields are parts of sprintTable.used.
+	// sprintTable.used includes these bytes.
 	sentBytes     int // for the batches of this wave
 	receivedBytes int // for its answers
 
@@ -128,7 +130,7 @@ func (p *sprint) awaits(h *holder, place wave.Place) bool {
 	return p.stage == inWave && h.isAwaited && place == p.place
 }
 
-// takeAnswer continues the sprint with an awaited answer, which needs so many bytes.
+// takeAnswer continues the sprint with an awaited answer. size is the memory of that answer in bytes.
 func (p *sprint) takeAnswer(h *holder, a *wave.Answer, size int, now time.Time) {
 	if !p.isValid(h, a) {
 		p.lose("worker " + h.worker + " has sent an invalid answer")
@@ -161,7 +163,7 @@ func (p *sprint) refuseAnswer(now time.Time) {
 	p.end(now)
 }
 
-// isValid reports whether an answer speaks only for the members of its worker.
+// isValid reports whether all letters, notes and votes in an answer come from the members on its worker.
 func (p *sprint) isValid(h *holder, a *wave.Answer) bool {
 	isInGroup := func(position int) bool { return position >= 0 && position < len(p.holderOf) }
 	isOwn := func(position int) bool { return isInGroup(position) && p.holderOf[position] == h }
@@ -212,7 +214,7 @@ func (p *sprint) endWave(now time.Time) {
 	p.sendWave(now)
 }
 
-// isDue reports whether the state wants no further round.
+// isDue reports whether the present round must be the last one of the sprint.
 func (p *sprint) isDue(now time.Time) bool {
 	return p.EndsWithRound || p.place.Round >= p.Last || p.table.logTimeAt(now) >= p.Until
 }
@@ -247,7 +249,7 @@ func (p *sprint) end(now time.Time) {
 	p.stage, p.news.end = ending, e
 }
 
-// lose gives up the stretch of a sprint that has not ended.
+// lose asks the log to drop the stretch, unless the sprint has already ended.
 func (p *sprint) lose(cause string) {
 	if p.stage < ending {
 		p.stage, p.news.lost = ending, cause

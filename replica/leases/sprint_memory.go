@@ -21,7 +21,7 @@ const (
 // sprintAccount counts that memory.
 type sprintAccount struct{ used, limit int }
 
-// reserve adds bytes to the account and to one of its parts, and reports whether they fit.
+// reserve reports whether some bytes fit into the account. If so, it adds them to the account and to the given counter.
 func (m *sprintAccount) reserve(part *int, bytes int) bool {
 	if bytes > m.limit-m.used {
 		return false
@@ -31,7 +31,7 @@ func (m *sprintAccount) reserve(part *int, bytes int) bool {
 	return true
 }
 
-// release takes a part out of the account.
+// release takes the bytes of a counter out of the account, and resets the counter.
 func (m *sprintAccount) release(part *int) {
 	m.used -= *part
 	*part = 0

@@ -39,8 +39,9 @@ func (x *Session) repeatBatches(now time.Time) {
 	}
 }
 
-// tellEnd sends the end of a sprint before the first task on this stream that reports it. The facts come from
-// the state. So no worker hears of an end that the log lacks, and a new leader can tell it too.
+// tellEnd tells a worker that a sprint has ended. It does so once on each stream, before the first task that
+// reports the sprint. The last wave comes from the state, so a new leader can tell it too, and no worker hears
+// of an end that the log lacks.
 func (x *Session) tellEnd(d scheduler.Draft, round uint64) {
 	p := x.sprints.find(d.ReportsSprint)
 	p.Number, p.stage = d.ReportsSprint, ended

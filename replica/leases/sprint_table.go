@@ -9,10 +9,12 @@ import (
 	"farm/scheduler"
 )
 
-// Nobody but its leader knows the waves of a sprint, so a new leader loses the stretch. A leader that hands
-// over therefore first ends its sprints, and starts no others. Its successor finds them in the state without
-// any progress, and starts them. If the predecessor has crashed after some waves instead, the workers refuse
-// that first wave.
+// Only the leader knows the present wave of a sprint, so a new leader cannot continue it. A leader that
+// hands over therefore first ends its running sprints. Their loops open new sprints, but this leader sends
+// them no wave. The next leader finds these sprints in the state, sees no progress, and starts them.
+//
+// After a crash, the state can also show no progress although some waves have run. The workers then refuse
+// the first wave of the new leader, and the stretch is lost.
 
 // sprintTable has the sprints of one leadership.
 type sprintTable struct {
@@ -49,7 +51,7 @@ func (t *sprintTable) all() (list []*sprint) {
 	return list
 }
 
-// follow begins, limits and forgets sprints as the state demands.
+// follow compares the table with the state. It begins new sprints, updates running ones, and forgets the rest.
 func (t *sprintTable) follow(s *scheduler.State) {
 	inState := map[uint64]bool{}
 	for _, info := range s.Sprints(t.logTimeAt(t.now)) {
@@ -129,8 +131,8 @@ func (t *sprintTable) advance() (out []scheduler.Command) {
 // sprint with much output go on without waiting for the next review.
 func (r *Roster) SprintCommands() []scheduler.Command { return r.sprints.advance() }
 
-// HoldSprints lets all sprints end with their waves, and no other begin, until a call with false or a
-// change of the leadership.
+// HoldSprints ends each sprint after its present wave, and lets no new sprint begin. A call with false ends
+// the hold, and so does a change of the leadership.
 func (r *Roster) HoldSprints(hold bool) { r.sprints.isHeld = hold }
 
 // RunsSprints reports whether the end of this leadership would lose the rounds of a sprint.

@@ -76,7 +76,7 @@ func appendLength(b []byte, number protowire.Number, length int) []byte {
 // UnmarshalPiece is the opposite of MarshalPiece. It reports whether an encoding consists of one large
 // piece, and if so decodes it into m. It decides that from the first bytes and the size of the
 // encoding. Only then does it call whole for all bytes. The decoded piece shares the memory of these
-// bytes.
+// bytes, so nobody may change or reuse them.
 func UnmarshalPiece(first []byte, size int, whole func() []byte, m proto.Message) bool {
 	path, _ := firstPiece(m)
 	if path == nil || size < minPieceBytes {

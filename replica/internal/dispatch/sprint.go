@@ -13,8 +13,8 @@ const (
 	// handOverPatience is the longest time for which the sprints delay a change of the leader.
 	handOverPatience = 3 * time.Second
 	handOverPoll     = 5 * time.Millisecond
-	// handOverEcho is the time after a hand-over in which no sprint begins. The dispatcher learns a moment
-	// later that it no longer leads, and a wave of that moment would cost the stretch.
+	// handOverEcho is the time after a hand-over in which no sprint begins. The dispatcher learns only a
+	// moment later that it no longer leads. If it began a sprint meanwhile, the loop would lose its stretch.
 	handOverEcho = time.Second
 )
 

@@ -13,8 +13,9 @@ import (
 // the attempts itself, and these are called calls. They take slots, processes and drafts like all other
 // attempts, but the leader never hears of them. Their reports stay here.
 //
-// The draft does not count calls. Instead, a member accepts no task between the one that opens the
-// sprint and the one that reports it. Any other task loses the draft, and so does any doubt about a wave.
+// A draft counts its tasks, so that the leader can detect outdated variables. It does not count calls,
+// because the leader does not know them. Instead, the task that reports a sprint must directly follow the
+// task that has opened it. Any task between them loses the draft, and so does a missing or repeated wave.
 //
 //	sprint.go        joining, leaving and losing a sprint
 //	sprintwave.go    the leader's batches, and the answers
@@ -55,8 +56,9 @@ type sprint struct {
 	localBytes int
 	lastLocal  wave.Letter
 
-	outgoing []wave.Letter   // only its memory outlasts an answer
-	senders  [][]wave.Letter // likewise for deliver
+	// These lists are empty between two uses. They only save allocations.
+	outgoing []wave.Letter   // for answerIfDone
+	senders  [][]wave.Letter // for deliver
 }
 
 // hasBegun reports whether a call may have changed a draft.
@@ -86,8 +88,8 @@ type member struct {
 	notes   notes
 }
 
-// openingWait is the further time for which a task that opens a sprint waits for a slot. The scheduler has put its
-// member beside its neighbours, and a return could part them for the whole stretch.
+// openingWait is the extra time for which a task that opens a sprint waits for a slot. The scheduler has put the
+// member beside its neighbours. If the worker returned the task, the member could run elsewhere for the whole stretch.
 const openingWait = 5 * time.Second
 
 // openingTime returns openingWait if such a task is next in the namespace, and otherwise 0.
@@ -161,7 +163,7 @@ func (t *Tracker) gather(s *sprint, b *wave.Batch) bool {
 	return true
 }
 
-// meetSprint follows the turn of a task that neither opens nor reports the sprint of its namespace.
+// meetSprint takes a member out of its sprint, because an ordinary task is about to run in its namespace.
 func (t *Tracker) meetSprint(m *member) {
 	if m.sprint.hasBegun() {
 		t.loseMember(m, "a task has come before the report of a sprint")

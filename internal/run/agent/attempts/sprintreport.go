@@ -12,9 +12,9 @@ import (
 	"farm/internal/work/wave"
 )
 
-// The task that reports a sprint runs no code. Its report is the report of the member's last part, as if that
-// part had also made the other calls of the round. So it has the votes of all of them, and the subtasks that no
-// wave has delivered. If a call has failed, it is the report of that call.
+// The task that reports a sprint runs no code. It sends the report of the member's last part, and adds two things
+// from all calls of that round: their vote, and the subtasks that no wave has delivered. If a call has failed,
+// the task sends the report of that call instead.
 //
 // The leader can end a sprint during a long call. The reporting task then waits for the rest of the wave, and
 // stands in for the call: it counts as started, and its cancellation stops the call.
@@ -76,7 +76,7 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 	m := a.Namespace.sprinter
 	cause := t.whyLost(a)
 	switch {
-	case m != nil && m.isReportedBy(a) && m.failed: // it has lost the draft, but must not end as a silent loss
+	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the draft, but a loss would hide the error
 		t.endUnrun(a, t.takeReport(a))
 	case cause != "":
 		t.endUnrun(a, lostReport(cause))
@@ -148,7 +148,7 @@ func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (com
 	in, r := a.Assign, t.takeReport(a)
 	return func() Report {
 		room := taskopts.MaxSubmissionBytes
-		if len(r.Submits) > taskopts.MaxMessages { // their names alone can fill that, and small arguments are not worth a chunk
+		if len(r.Submits) > taskopts.MaxMessages { // so many IDs can fill the usual room, and small arguments are not worth a chunk
 			room *= 2
 		}
 		chunks, err := attach(in, r.Submits, room)

@@ -57,7 +57,8 @@ func (t *Tracker) runWave(s *sprint, b *wave.Batch) {
 	}
 }
 
-// isFollowedBy reports whether a batch can have the next wave of this worker.
+// isFollowedBy reports whether a batch is a valid successor of the last one. A worker gets no batch for a wave
+// in which it has no calls, so the numbers of the waves can have gaps.
 func (s *sprint) isFollowedBy(b *wave.Batch) bool {
 	switch {
 	case s.busy > 0, s.exit.EndsWave():
@@ -181,7 +182,8 @@ func (t *Tracker) answerIfDone(s *sprint) {
 
 func (s *sprint) exitWith(e wave.Exit) { s.exit = max(s.exit, e) }
 
-// answer sends an answer, unless the stream is new. Its leader may know nothing of the sprint.
+// answer sends an answer only on the stream that has brought the batch. A later stream can lead to a new
+// leader, which knows nothing of the wave.
 func (t *Tracker) answer(s *sprint, a *wave.Answer) {
 	if s.stream == t.sprints.stream {
 		t.out.Answer(a.Encode())
