@@ -90,7 +90,7 @@ func (w *world) handOver(n *node, deadline time.Duration) {
 		n.after(5*time.Millisecond, func() { w.handOver(n, deadline) })
 		return
 	default:
-		w.mayLoseStretch = true
+		w.hasHastyEnd = true
 	}
 	w.deposeNow(n)
 }

@@ -209,7 +209,8 @@ type world struct {
 	trace   []string
 	err     error
 
-	mayLoseStretch bool // a planned end has run out of time, or a full farm has discarded a task of the loop
+	hasHastyEnd    bool // a planned end has run out of time
+	discardedDraft bool // a full farm has discarded an attempt on a draft, and the loop has not yet counted that loss
 }
 
 // epoch is the wall-clock time at the start, in Unix nanoseconds.
