@@ -34,8 +34,8 @@ func TestWithPrometheus(t *testing.T) {
 	f.failNodes()
 	f.checkLogs()
 	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(f.read("alerts.yml"), -1) {
-		if !f.fired[m[1]] || !strings.Contains(f.read(page), "| `"+m[1]+"` |") {
-			t.Errorf("%s needs a fault in this test and a row in %s", m[1], page)
+		if !f.fired[m[1]] || !strings.Contains(f.read(metricsPage), "| `"+m[1]+"` |") {
+			t.Errorf("%s needs a fault in this test and a row in %s", m[1], metricsPage)
 		}
 	}
 	if log := f.read(f.path("prometheus.log")); strings.Contains(log, "template failed") {
