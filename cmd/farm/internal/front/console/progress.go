@@ -59,6 +59,10 @@ func (p *Progress) draw(text string) {
 	if p.lineOpen || p.paused {
 		return
 	}
+	// EraseLine erases only the last row of a line that has wrapped, so each update would leave a row behind.
+	if p.s.errWidth > 0 {
+		text = truncate(text, p.s.errWidth-1)
+	}
 	fmt.Fprint(p.s.Err, EraseLine+text)
 	p.drawn = text != ""
 }

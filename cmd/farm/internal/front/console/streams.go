@@ -23,6 +23,7 @@ type Streams struct {
 	OutTerm  bool // Out is a terminal: tables are aligned
 	ErrTerm  bool // Err is a terminal: progress is visible
 	Width    int  // columns of the terminal of Out, 0 if unknown
+	errWidth int  // the same for Err
 	Color    bool
 
 	// bar is the latest progress line; nil if there was none. Any goroutine can write a message.
@@ -37,16 +38,21 @@ type Streams struct {
 // Standard returns the streams of the process.
 func Standard() *Streams {
 	outTerm := term.IsTerminal(int(os.Stdout.Fd()))
-	width := 0
-	if outTerm {
-		width, _, _ = term.GetSize(int(os.Stdout.Fd())) // the width remains 0 if it is unknown
-	}
 	return &Streams{
-		Width: width,
-		In:    os.Stdin, Out: os.Stdout, Err: os.Stderr,
+		Width: widthOf(os.Stdout), errWidth: widthOf(os.Stderr),
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 		InTerm: term.IsTerminal(int(os.Stdin.Fd())), OutTerm: outTerm, ErrTerm: term.IsTerminal(int(os.Stderr.Fd())),
 		Color: wantsColor(outTerm),
 	}
+}
+
+// widthOf returns the columns of a terminal, or 0 if they are unknown or the file is no terminal.
+func widthOf(f *os.File) int {
+	width, _, err := term.GetSize(int(f.Fd()))
+	if err != nil {
+		return 0
+	}
+	return width
 }
 
 // wantsColor reports whether the output may have colours. See no-color.org.

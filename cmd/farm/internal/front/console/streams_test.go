@@ -23,6 +23,15 @@ func TestOutputErasesTheProgressLine(t *testing.T) {
 	}
 }
 
+func TestProgressLineDoesNotWrap(t *testing.T) {
+	var screen strings.Builder
+	p := &Progress{s: &Streams{Err: &screen, ErrTerm: true, errWidth: 20}}
+	p.draw("8/30 rounds; round 9 waits for worker lab7")
+	if want := EraseLine + "8/30 rounds; round…"; screen.String() != want {
+		t.Errorf("got %q, want %q", screen.String(), want)
+	}
+}
+
 // The prompt needs the terminal as an *os.File, without a wrapper.
 func TestTerminalIsNotWrapped(t *testing.T) {
 	t.Setenv("TERM", "xterm")
