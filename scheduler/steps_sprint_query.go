@@ -9,7 +9,9 @@ type SprintInfo struct {
 	Group  []string // do not change it
 	Round  uint64   // as far as the log knows it
 	Told   uint64   // AdvanceSprint.Serial of the last accepted command
-	Ended  bool     // its parts report; the fields below are then zero
+	Ended  bool     // its parts report; Last and the fields after it are then zero
+
+	Attached *Attachments // of its calls, unless they are deployed; can be nil
 
 	// No round begins after Last, or from the log time Until on.
 	Last  uint64
@@ -32,6 +34,7 @@ func (s *State) Sprints(now int64) (list []SprintInfo) {
 			continue
 		}
 		v := SprintInfo{Loop: x.id, Number: h.sprint.number, Group: x.group, Round: x.round, Told: h.sprint.told, Ended: h.isIn(reportingSprint)}
+		v.Attached = x.task.Options.Attached
 		if !v.Ended {
 			v.Last, v.Until, v.Stops = x.rounds, h.dueAt(), x.stopping
 			v.EndsWithRound = x.stopping || s.obstacleToStretch(x) != noCause

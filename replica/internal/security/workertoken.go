@@ -30,7 +30,7 @@ func (n *Guard) CheckWorker(ctx context.Context, token string, up *scheduler.Wor
 
 // ChunkWorker returns the worker whose tasks limit the chunks of a call, or "" if the caller's token does not
 // have the role worker. Such a token can transfer chunks only with the leader, which has the newest
-// assignments, and only for a worker of its own that has a task.
+// assignments, and only for a worker of its own that has work.
 func (n *Guard) ChunkWorker(ctx context.Context) (name string, err error) {
 	token, err := n.WorkerToken(ctx)
 	if err != nil || token == "" {
@@ -52,19 +52,26 @@ func (n *Guard) busyWorker(token string, named []string) (name string, err error
 			return
 		}
 		var w *scheduler.Worker
-		var read []string
 		if len(named) == 1 {
 			w = s.Worker(named[0])
-			read, _ = n.store.ReadInputs.Of(named[0])
 		}
 		switch {
 		case !n.store.Leads():
 			err = status.Errorf(codes.Unavailable, "node %s is not the leader", n.store.ID)
-		case w == nil || w.By != token || w.Assigned()+len(read) == 0:
+		case w == nil || w.By != token || !n.hasWork(s, w):
 			err = status.Errorf(codes.PermissionDenied, "token %s can transfer chunks only for a worker of its own that has a task", token)
 		default:
 			name = w.ID
 		}
 	})
 	return name, err
+}
+
+// hasWork reports whether a worker has a task, a read, or a member of a sprint.
+func (n *Guard) hasWork(s *scheduler.State, w *scheduler.Worker) bool {
+	if w.Assigned() > 0 {
+		return true
+	}
+	namespaces, _ := n.store.InputsWithoutTasks(s, w.ID)
+	return len(namespaces) > 0
 }

@@ -6,7 +6,7 @@ import (
 	"farm/scheduler"
 )
 
-// OfWorker reports for each of the chunks whether a task or read that is assigned to a worker refers to it.
+// OfWorker reports for each of the chunks whether a task, read or sprint on a worker refers to it.
 func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]bool {
 	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}, attached: map[*chunk.Manifest]bool{}}
 	for _, h := range hashes {
@@ -29,9 +29,12 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 				f.inNamespaces(past, t.Namespaces(), map[string]bool{})
 			}
 		}
-		read, manifests := n.store.ReadInputs.Of(worker)
+		if f.left == 0 {
+			return
+		}
+		namespaces, manifests := n.store.InputsWithoutTasks(s, worker)
 		f.inEachOnce(manifests)
-		f.inNamespaces(s, read, f.scanned)
+		f.inNamespaces(s, namespaces, f.scanned)
 	})
 	return f.found
 }

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"farm/internal/credential"
+)
+
+const programWithLargeField = `package big
+
+import "math/rand/v2"
+
+type Big struct {
+	Noise  []uint64
+	Rounds int
+}
+
+func (b *Big) Fill() {
+	for range 500_000 {
+		b.Noise = append(b.Noise, rand.Uint64())
+	}
+}
+
+func (b *Big) Round() { b.Rounds += len(b.Noise) / 500_000 }
+`
+
+// A worker with a token gets only the chunks of its work. The rounds of a sprint are work, although they are no tasks.
+func TestWorkerWithATokenLoadsTheMembersOfASprint(t *testing.T) {
+	t.Parallel()
+	needSandbox(t)
+	nodes := startFarm(t, t.TempDir(), "--no-work")
+	admin := newUser(t, "FARM_ADDR="+nodes.Addrs()[0], "FARM_TOKEN="+nodes.Token())
+	writeTree(t, admin.dir, map[string]string{"big/big.go": programWithLargeField})
+	token := admin.want(0, "", "token", "create", "--worker")
+	start := func() *runningWorker {
+		return startWorker(t, credential.ConfigVariable+"="+t.TempDir(),
+			"--join", nodes.Addrs()[0], "--token", token, "--allow", "programs", "--work-dir", t.TempDir())
+	}
+	first := start()
+	admin.want(0, "", strings.Fields("submit --ns own{1..2} --call Big.Fill ./big")...)
+	admin.want(0, "", "deploy", "--ns", "deployed*", "./big")
+	admin.want(0, "", strings.Fields("submit --ns deployed{1..2} --call Big.Fill")...)
+	first.stop()
+
+	for prefix, code := range map[string]string{"own": "./big", "deployed": ""} {
+		fresh := start() // it has neither the values nor the program
+		loop := "submit --rounds 50 --store-every 1h --call Big.Round --id " + prefix + " --ns " + prefix + "{1..2} " + code
+		admin.want(0, "", strings.Fields(loop)...)
+		admin.want(0, "50", "get", prefix+"2", "Rounds")
+		fresh.stop()
+		if said := fresh.errs.String(); strings.Contains(said, "cannot fetch") {
+			t.Errorf("%s: the worker has said:\n%s", prefix, said)
+		}
+	}
+	sprinted := regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} [1-9]`)
+	if !sprinted.MatchString(metricsOfAllNodes(t, nodes)) {
+		t.Error("no round has run in memory")
+	}
+}

@@ -1,0 +1,35 @@
+package store
+
+import (
+	"farm/internal/chunk"
+	"farm/scheduler"
+)
+
+// ReadInputs returns the data that a worker needs for its reads of objects, of which the state
+// knows nothing. The caller can hold the lock of the state.
+type ReadInputs func(worker string) (namespaces []string, manifests []*chunk.Manifest)
+
+// InputsWithoutTasks returns the data that a worker needs for calls that are no tasks: its reads, and
+// the calls of its members in sprints. The caller must hold the lock of the state.
+func (n *Store) InputsWithoutTasks(s *scheduler.State, worker string) (namespaces []string, manifests []*chunk.Manifest) {
+	if n.ReadInputs != nil {
+		namespaces, manifests = n.ReadInputs(worker)
+	}
+	for _, sprint := range s.Sprints(s.Clock) {
+		hasMember := false
+		for _, name := range sprint.Group {
+			if ns := s.Namespace(name); ns == nil || ns.Worker != worker {
+				continue
+			}
+			hasMember = true
+			namespaces = append(namespaces, name)
+			if d := s.DeploymentOf(name); d != nil {
+				manifests = append(manifests, d.Attached.Manifests()...)
+			}
+		}
+		if hasMember {
+			manifests = append(manifests, sprint.Attached.Manifests()...)
+		}
+	}
+	return namespaces, manifests
+}
