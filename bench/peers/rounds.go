@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// loopSteps run the objects of bench/testdata/rounds in loops with --store-every.
+// loopSteps run the objects of bench/testdata/rounds in loops, most of them with --store-every.
 var loopSteps = []step{
 	{title: "heat: a round of a stencil on 64 MiB", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, extraTurns: 2}},
 	{title: "heat-cell: the same on 4 MiB, as a cell", Contexts: 8, Loop: &timedLoop{Type: "Plate", Cell: "plate.cell", Size: 128}},
@@ -18,13 +18,16 @@ var loopSteps = []step{
 	{title: "ring-64: ring-64k in 64 contexts", Contexts: 64, Loop: &timedLoop{Type: "Ring", Size: 8192}},
 	{title: "shuffle-64: 1 KiB from each of 64 contexts to each", Contexts: 64, Loop: &timedLoop{Type: "Shuffle", Size: 128, extraTurns: 4}},
 	{title: "sum-80: sum in 80 contexts", Contexts: 80, Loop: &timedLoop{Type: "Site"}},
+	{title: "heat-stored: heat without --store-every", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, StoresEachTask: true}},
+	{title: "sum-stored: sum without --store-every", Contexts: 8, Loop: &timedLoop{Type: "Site", StoresEachTask: true}},
 }
 
 // timedLoop is a loop that runs for some seconds. Its figure is the mean time of a round.
 type timedLoop struct {
-	Type, Cell    string
-	Size, Seconds int
-	WithoutRay    bool // Ray's figure is 0
+	Type, Cell     string
+	Size, Seconds  int
+	WithoutRay     bool // Ray's figure is 0
+	StoresEachTask bool // as without --store-every
 
 	// extraTurns adds the time of -loop-seconds so often, for a loop whose first round or store is slow.
 	extraTurns int

@@ -26,6 +26,8 @@ type timedLoop struct {
 	Cell    string // a file of the package that replaces the methods of Type, or empty
 	Size    int    // the argument of Fill
 	Seconds int    // after this time the loop is stopped
+
+	StoresEachTask bool // as without --store-every
 }
 
 // measureLoop returns the mean milliseconds of a round. The time includes the first round, which is stored, and the final store.
@@ -51,7 +53,7 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 		return 0, err
 	}
 	round := call("Advance")
-	if err := repeat(ctx, view, round, tasks.StepOptions{Rounds: warmRounds}); err != nil {
+	if err := l.repeat(ctx, view, round, tasks.StepOptions{Rounds: warmRounds}); err != nil {
 		return 0, err
 	}
 	round.ID = id
@@ -66,9 +68,11 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 	return took.Seconds() * 1000 / float64(rounds), err
 }
 
-// repeat runs a loop that stores once a minute, if the farm can.
-func repeat(ctx context.Context, view *tasks.View, round tasks.Task, o tasks.StepOptions) error {
-	o.StoreEvery = time.Minute
+// repeat runs the loop. Unless StoresEachTask is set, it stores once a minute, if the farm can.
+func (l *timedLoop) repeat(ctx context.Context, view *tasks.View, round tasks.Task, o tasks.StepOptions) error {
+	if !l.StoresEachTask {
+		o.StoreEvery = time.Minute
+	}
 	_, err := view.Step(ctx, round, o)
 	if errors.Is(err, tasks.ErrInvalid) { // a farm of an earlier release
 		log.Printf("the loop stores after each task: %v", err)
@@ -80,7 +84,7 @@ func repeat(ctx context.Context, view *tasks.View, round tasks.Task, o tasks.Ste
 
 // run starts the loop, stops it after its time, and returns its rounds and their duration.
 func (l *timedLoop) run(ctx context.Context, client *tasks.Client, view *tasks.View, round tasks.Task) (int, time.Duration, error) {
-	if err := repeat(ctx, view, round, tasks.StepOptions{Rounds: 1_000_000, Detach: true}); err != nil {
+	if err := l.repeat(ctx, view, round, tasks.StepOptions{Rounds: 1_000_000, Detach: true}); err != nil {
 		return 0, 0, err
 	}
 	begun := time.Now()
