@@ -11,7 +11,7 @@ type SprintInfo struct {
 	Told   uint64   // AdvanceSprint.Serial of the last accepted command
 	Ended  bool     // its parts report; Last and the fields after it are then zero
 
-	Attached *Attachments // of its calls, unless they are deployed; can be nil
+	Attached *Attachments // of its calls; can be nil
 
 	// No round begins after Last, or from the log time Until on.
 	Last  uint64

@@ -40,19 +40,14 @@ func TestWorkerWithATokenLoadsTheMembersOfASprint(t *testing.T) {
 	}
 	first := start()
 	admin.want(0, "", strings.Fields("submit --ns own{1..2} --call Big.Fill ./big")...)
-	admin.want(0, "", "deploy", "--ns", "deployed*", "./big")
-	admin.want(0, "", strings.Fields("submit --ns deployed{1..2} --call Big.Fill")...)
 	first.stop()
 
-	for prefix, code := range map[string]string{"own": "./big", "deployed": ""} {
-		fresh := start() // it has neither the values nor the program
-		loop := "submit --rounds 50 --store-every 1h --call Big.Round --id " + prefix + " --ns " + prefix + "{1..2} " + code
-		admin.want(0, "", strings.Fields(loop)...)
-		admin.want(0, "50", "get", prefix+"2", "Rounds")
-		fresh.stop()
-		if said := fresh.errs.String(); strings.Contains(said, "cannot fetch") {
-			t.Errorf("%s: the worker has said:\n%s", prefix, said)
-		}
+	fresh := start() // it has neither the values nor the program
+	admin.want(0, "", strings.Fields("submit --rounds 50 --store-every 1h --call Big.Round --ns own{1..2} ./big")...)
+	admin.want(0, "50", "get", "own2", "Rounds")
+	fresh.stop()
+	if said := fresh.errs.String(); strings.Contains(said, "cannot fetch") {
+		t.Errorf("the worker has said:\n%s", said)
 	}
 	sprinted := regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} [1-9]`)
 	if !sprinted.MatchString(metricsOfAllNodes(t, nodes)) {

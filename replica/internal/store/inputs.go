@@ -18,13 +18,8 @@ func (n *Store) InputsWithoutTasks(s *scheduler.State, worker string) (namespace
 	for _, sprint := range s.Sprints(s.Clock) {
 		hasMember := false
 		for _, name := range sprint.Group {
-			if ns := s.Namespace(name); ns == nil || ns.Worker != worker {
-				continue
-			}
-			hasMember = true
-			namespaces = append(namespaces, name)
-			if d := s.DeploymentOf(name); d != nil {
-				manifests = append(manifests, d.Attached.Manifests()...)
+			if ns := s.Namespace(name); ns != nil && ns.Worker == worker {
+				namespaces, hasMember = append(namespaces, name), true
 			}
 		}
 		if hasMember {
