@@ -112,7 +112,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "large-report", what: "an oversized report breaks the stream of its worker", test: "TestEveryFieldOfReports", pkg: "./replica",
-		edits: []edit{{"replica/internal/dispatch/workerstream.go", "sender.Propose(d.life.Ctx, d.oversizedReport(c), done)", "sender.Propose(d.life.Ctx, c, done)"}},
+		edits: []edit{{"replica/internal/dispatch/workerstream.go", "sender.Propose(d.life.Ctx, scheduler.WithToken(x.token, d.oversizedReport(c)), done)", "sender.Propose(d.life.Ctx, c, done)"}},
 	},
 	{
 		name: "large-reply", what: "an oversized answer breaks the stream of its client", test: "TestLargeReplies", pkg: "./replica/internal/route",

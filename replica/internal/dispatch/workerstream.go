@@ -217,8 +217,8 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		// While the sender waits, the node reads no further messages of this worker. Errors
 		// end the stream, and the worker repeats its report on the next one.
 		err := x.sender.Propose(d.life.Ctx, cmd, done)
-		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
-			err = x.sender.Propose(d.life.Ctx, d.oversizedReport(c), done)
+		if c, ok := cmds[i].(*scheduler.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
+			err = x.sender.Propose(d.life.Ctx, scheduler.WithToken(x.token, d.oversizedReport(c)), done)
 		}
 		if err != nil {
 			return err
