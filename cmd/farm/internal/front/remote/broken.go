@@ -117,7 +117,7 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 	for _, w := range status.Workers {
 		isCooling := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
 		getsNoInputs := isCooling || len(w.SetAside) > 0
-		if a := x.allocationOf(w.ID); isSuspect(a) && getsNoInputs && w.Assigned == 0 {
+		if a := x.allocationOf(w.ID); isSuspect(a) && getsNoInputs && !hasWork(status, w.ID) {
 			x.shun(a.Node())
 			x.broken = append(x.broken, a.Node())
 			x.tell(slog.LevelWarn, "%s: %s only fails there, so farm asks Slurm for another machine", a.Node(), x.nameOf(j))

@@ -106,10 +106,17 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 		return
 	}
 	x.drainWorker(ctx, a)
-	running, err := x.farm.List(ctx, tasks.Filter{State: tasks.Running, Worker: a.worker(), Limit: 1})
-	if a.drained && err == nil && len(running) == 0 {
+	status, err := x.farm.PeekStatus(ctx, false)
+	if a.drained && err == nil && !hasWork(status, a.worker()) {
 		x.dismiss(ctx, a)
 	}
+}
+
+// hasWork reports whether the end of a worker would cut work short. A list of its running tasks would not
+// tell, because the rounds of a loop can run without tasks. During a drain, Assigned also counts the
+// namespaces that such a loop must still store.
+func hasWork(status *tasks.Status, worker string) bool {
+	return slices.ContainsFunc(status.Workers, func(w tasks.WorkerStatus) bool { return w.ID == worker && w.Assigned+w.Busy > 0 })
 }
 
 // endDoubt uses a machine and its allocations again.
