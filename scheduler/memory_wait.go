@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"farm/internal/wire"
+	"farm/internal/work/wording"
 	"farm/scheduler/internal/heap"
 )
 
@@ -121,6 +123,12 @@ func (s *State) awaitMemory(t *TaskRecord, wait *memoryWait) {
 	if n := s.namespaces.get(t.Home()); n != nil { // the holder's copy has the change
 		s.revokeNamespace(n)
 	}
+}
+
+// wasDiscardedForMemory reports whether awaitMemory has ended the last attempt of a task.
+func (t *TaskRecord) wasDiscardedForMemory() bool {
+	cause := wording.LastCause(t.Causes)
+	return strings.HasPrefix(cause, "returned: node ") && strings.Contains(cause, " has no memory for ")
 }
 
 // freeFor returns the bytes that reports can now add to a backlog.

@@ -167,6 +167,21 @@ func TestFullMemoryEndsAStretch(t *testing.T) {
 	})
 }
 
+func TestLossNamesTheFullMemory(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&SetMemory{Bytes: 1, Node: "n"})
+		s.do(s.reportWithMessages(10))
+		s.do(&SetMemory{})
+		s.wait(firstMemoryWait)
+		if s.state.Level < namedDiscards {
+			s.wantRepetition("the worker that had namespace c0 was lost or takes no more tasks")
+			return
+		}
+		s.wantRepetition("the farm's memory was too full for the messages of namespace c0")
+	})
+}
+
 func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.incarnation++

@@ -73,15 +73,10 @@ func (c *checker) continuesDraft(task string) bool {
 }
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop.
-//
-// A full farm that discards an attempt also takes the namespace from its worker. That excuses one loss,
-// see testdata/stretch-discarded-attempt.txt.
 func (c *checker) checkNewLoss(x *scheduler.StepInfo) {
 	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
 	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })
-	isExcused := c.w.hasHastyEnd || c.w.discardedDraft
-	c.w.discardedDraft = false
-	if blamesEnd && !isExcused && c.w.plan.hasOnlyPlannedEnds() {
+	if blamesEnd && !c.w.hasHastyEnd && c.w.plan.hasOnlyPlannedEnds() {
 		c.w.fail("stretch", "all workers have left on purpose and in time, but the loop has lost a stretch: %s", x.LastLoss)
 	}
 }

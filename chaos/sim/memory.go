@@ -213,7 +213,6 @@ func (c *checker) followDiscarded(x *scheduler.Complete, b priorState) bool {
 		}
 		k.discarded, k.backedOff = t.Attempt, k.backedOff || len(k.imports) > 0
 		c.w.stats.discarded++
-		c.w.discardedDraft = c.w.discardedDraft || c.state.DraftOf(t).Count > 0
 	}
 	if k.pool != nil {
 		k.pool.measured[x.Worker] = true

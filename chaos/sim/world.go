@@ -209,8 +209,7 @@ type world struct {
 	trace   []string
 	err     error
 
-	hasHastyEnd    bool // a planned end has run out of time
-	discardedDraft bool // a full farm has discarded an attempt on a draft, and the loop has not yet counted that loss
+	hasHastyEnd bool // a planned end has run out of time
 }
 
 // epoch is the wall-clock time at the start, in Unix nanoseconds.
