@@ -266,7 +266,7 @@ func testFleets(c cluster) {
 		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "sharing": testSharing, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
 		"own": testOwnLikeSbatch, "own-life": testOwnAcrossCommands, "own-map": testOwnMap, "own-sick": testOwnOnBrokenMachine, "worker-sick": testWorkerOnBrokenMachine,
 		"signal": testWarningSignal, "binding": testBinding, "backfill": testBackfill, "queued-sick": testQueuedForBrokenMachine,
-		"loop": testLoopThroughAllocations,
+		"loop": testLoopThroughAllocations, "loop-grows": testLoopGetsAllocations,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -29,3 +29,16 @@ func testLoopThroughAllocations(u user) {
 		u.Errorf("the namespaces have %q, and the loop is:\n%s", got, u.sh("farm task show night"))
 	}
 }
+
+// The rounds of this loop are no tasks, so nothing waits in a queue. But it has three namespaces without a slot.
+func testLoopGetsAllocations(u user) {
+	u.dev()
+	u.start("exec farm worker --slots 1")
+	u.sh(`farm exec 'c{0..3}' 'import "time"; n := 0'`)
+	u.sh(`farm exec --id wide --detach --rounds 1000000 --store-every 1h 'c{0..3}' 'n++; time.Sleep(20 * time.Millisecond)'`)
+	u.await("rounds without tasks", func() bool { return u.sh("farm task show -o '{{gt .running_round 9}}' wide || true") == "true\n" })
+	// No allocation begins, so the loop has no reason for a store, whose tasks would wait.
+	u.start(`exec farm worker --slurm "-J $JOB -c 2 --begin now+1hour" --allocations 5`)
+	u.await("a second allocation", func() bool { return len(u.jobs("pending", "%A")) >= 2 })
+	u.sh("farm task cancel wide; farm task wait wide || true")
+}

@@ -93,6 +93,12 @@ func (s *Shape) lacks(t *tasks.Info) string {
 
 // workersFor returns the number of workers that run some copies of a fitting task at once.
 func (s *Shape) workersFor(t *tasks.Info, copies int) int {
+	each := s.capacityFor(t)
+	return (copies + each - 1) / each
+}
+
+// capacityFor returns the number of copies of a fitting task that one worker runs at once.
+func (s *Shape) capacityFor(t *tasks.Info) int {
 	each, offers := s.Slots, tasks.WorkerResources{CPUs: s.Slots}
 	if s.worker != nil {
 		offers = s.worker.Offers
@@ -109,7 +115,7 @@ func (s *Shape) workersFor(t *tasks.Info, copies int) int {
 			limit(int64(max(offers.Counted[name], 1)), int64(n))
 		}
 	}
-	return (copies + each - 1) / each
+	return each
 }
 
 // Demand is the work that waits for workers.
@@ -169,7 +175,8 @@ func Measure(ctx context.Context, farm *tasks.Client, s *Shape) (d Demand, err e
 			return d, err
 		}
 	}
-	return d, nil
+	err = d.addLoops(ctx, farm, s)
+	return d, err
 }
 
 // addGroup counts the tasks that wait for one reason. In a farm without workers, these can have different needs.
