@@ -435,7 +435,7 @@ const (
 	// sprintedRounds is the level from which the rounds of a stretch can run outside the log. See steps_sprint.go.
 	sprintedRounds = 11
 	// namedDiscards is the level from which a loop blames the full memory, and not a worker, if a discarded attempt
-	// costs its stretch. See placeOnDraft.
+	// costs its stretch. See awaitMemory.
 	namedDiscards = 11
 	// recordedSetups is the level from which the mark of a loop has its setup, and the changes of the
 	// variables that it only reads. See steps_setups.go and steps_changes.go.

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"farm/internal/wire"
-	"farm/internal/work/wording"
 	"farm/scheduler/internal/heap"
 )
 
@@ -118,17 +116,14 @@ func (s *State) awaitMemory(t *TaskRecord, wait *memoryWait) {
 		t.memoryWait = wait
 		s.memory.waits.add(t)
 	}
+	if s.Level >= namedDiscards && s.steps.hasDraft(t) { // the draft goes with the holder's copy
+		s.steps.loseStretch(s.steps.stretchOf(t), "the farm's memory was too full for the messages of namespace "+t.Namespace, s.Clock)
+	}
 	t.ready = s.Clock
 	s.requeueWithSuccessors(t)
 	if n := s.namespaces.get(t.Home()); n != nil { // the holder's copy has the change
 		s.revokeNamespace(n)
 	}
-}
-
-// wasDiscardedForMemory reports whether awaitMemory has ended the last attempt of a task.
-func (t *TaskRecord) wasDiscardedForMemory() bool {
-	cause := wording.LastCause(t.Causes)
-	return strings.HasPrefix(cause, "returned: node ") && strings.Contains(cause, " has no memory for ")
 }
 
 // freeFor returns the bytes that reports can now add to a backlog.

@@ -290,11 +290,7 @@ func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 		s.assignMore(n)
 		return true
 	}
-	cause := describeLostHolder(n.Name)
-	if s.Level >= namedDiscards && t.wasDiscardedForMemory() { // that has taken the namespace from its holder
-		cause = "the farm's memory was too full for the messages of namespace " + n.Name
-	}
-	s.steps.loseStretch(s.steps.stretchOf(t), cause, s.Clock)
+	s.steps.loseStretch(s.steps.stretchOf(t), describeLostHolder(n.Name), s.Clock)
 	s.skip(t)
 	return false
 }
