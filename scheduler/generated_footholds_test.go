@@ -115,11 +115,12 @@ func (u *seatWatch) follow(h *history, e *event) {
 func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	keeps := len(SeatsOf(h.s, x.ID)) > 0
 	isOwn := func(t *TaskRecord) bool { return StepOf(t) == x.ID }
-	hasNoTask := x.Cells+x.Messages == 0 // the next portion of its parts is due
+	hasNoTask := x.Cells+x.Messages == 0 // it sprints, or the next portion of its parts is due
+	goesOnWithoutTask := hasNoTask && !sprintsOnSilentWorker(h, x.ID)
 	switch now := h.s.Clock; {
 	case keeps && (x.State != Running || IsQueuePaused(h.s, x.Task)):
 		h.fail(idleKeeper, "loop %s is %s, or its queue is paused", x.ID, x.State)
-	case !keeps || hasNoTask || slices.ContainsFunc(h.running(), isOwn):
+	case !keeps || goesOnWithoutTask || slices.ContainsFunc(h.running(), isOwn):
 		u.ran[x.ID], u.idle[x.ID] = now, 0
 	case !entryBegins:
 	case u.idle[x.ID] == 0 && now >= u.ran[x.ID]+reviewWithin:
@@ -127,6 +128,13 @@ func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	case u.idle[x.ID] != 0 && now >= u.idle[x.ID]+patienceWithin:
 		h.fail(idleKeeper, "loop %s has had no running task for %s", x.ID, describeTime(now-u.ran[x.ID]))
 	}
+}
+
+// sprintsOnSilentWorker reports whether the sprint of a loop has a member on a silent worker.
+func sprintsOnSilentWorker(h *history, loop string) bool {
+	isSprinting := func(v SprintInfo) bool { return v.Loop == loop && !v.Ended }
+	holdsItUp := func(w *Worker) bool { return w.Silent() && h.s.StretchesOn(w)[loop] != 0 }
+	return slices.ContainsFunc(h.s.Workers(), holdsItUp) && slices.ContainsFunc(h.s.Sprints(h.now), isSprinting)
 }
 
 // checkStart checks a task outside loops that has got a slot, or waits for one on its worker.

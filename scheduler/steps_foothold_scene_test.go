@@ -197,11 +197,14 @@ func (f *sharedFarm) run(duration int64) {
 		}
 		var running, waiting []*TaskRecord
 		for _, w := range f.state.workers.list {
+			if w.Silent() {
+				continue
+			}
 			runs, waits := f.start(w)
 			running, waiting = append(running, runs...), append(waiting, waits...)
 		}
 		for _, t := range running {
-			next = min(next, f.ends[refOf(t)])
+			next = min(next, max(f.ends[refOf(t)], f.now)) // it can have ended during a silence
 		}
 		for _, t := range waiting {
 			next = min(next, f.arrived[refOf(t)]+returnAfter)
@@ -236,7 +239,7 @@ func (f *sharedFarm) report(running, waiting []*TaskRecord) {
 	}
 	for _, t := range running {
 		switch {
-		case t.State != Running || f.ends[refOf(t)] != f.now:
+		case t.State != Running || f.ends[refOf(t)] > f.now:
 		case t.Worker == f.sick:
 			f.do(asFailure(f.success(t)))
 		default:

@@ -33,7 +33,8 @@ type division struct {
 	rivals  []placement.Rival
 	limit   int  // of the concurrency of the loop's parts, or 0
 	strayed bool // a member of the open stretch is on no site
-	runs    bool // a worker can be running a task of the loop
+	runs    bool // a connected worker can be running a task of the loop
+	cutOff  bool // a silent worker has a draft of the loop
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
@@ -62,7 +63,11 @@ func (f *footholds) survey(x *stepRecord, at moment) *division {
 	needs, avoided, admits := probe.Needs(), f.health.avoided(probe), f.admitsGroup(x, probe)
 	seated := 0
 	for _, w := range f.workers.list {
-		canRun := !w.Drain && !w.Silent() && w.place.Meets(needs) && w.Offer.Covers(d.each)
+		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
+			d.cutOff = d.cutOff || drafts[w] > 0
+			continue
+		}
+		canRun := !w.Drain && w.place.Meets(needs) && w.Offer.Covers(d.each)
 		suitsAll := canRun && admits(w) && !w.place.IsExcludedBy(avoided) && !x.endsTooSoon(w, at)
 		if !canRun || (!suitsAll && members[w] == 0) {
 			d.runs = d.runs || f.startsTaskOf(x, w)
@@ -122,10 +127,12 @@ func (f *footholds) admitsGroup(x *stepRecord, probe *TaskRecord) func(*Worker) 
 }
 
 // isWorking reports whether a worker can be running the loop. A task that waits on its worker behind
-// other work does not count. A sprint has no tasks, and runs unless other work fills one of its workers.
+// other work does not count. A sprint has no tasks. It runs unless one of its workers is silent, or is
+// filled by other work.
 func (d *division) isWorking() bool {
 	if d.loop.stretch.isIn(sprinting) {
-		return !slices.ContainsFunc(d.sites, func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 })
+		isFilled := func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 }
+		return !d.cutOff && !slices.ContainsFunc(d.sites, isFilled)
 	}
 	return d.runs
 }

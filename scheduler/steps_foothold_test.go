@@ -386,6 +386,35 @@ func TestWaitingLoopGivesItsSlotsAway(t *testing.T) {
 	}
 }
 
+// silence lets the leader wait for the attempts of a worker, and for the stretch of the loop "l".
+func (f *sharedFarm) silence(worker string) {
+	c := &WorkerSilent{WorkerLost: WorkerLost{Worker: worker, Incarnation: 1, Guess: true, Cause: "silence"}}
+	c.Awaited = []AwaitedAttempt{{AttemptRef{Task: "l"}, DefaultPatience}}
+	for _, t := range f.state.Assigned(worker) {
+		c.Awaited = append(c.Awaited, AwaitedAttempt{refOf(t), DefaultPatience})
+	}
+	f.do(c)
+}
+
+func TestLoopThatWaitsForASilentWorkerGivesItsSlotsAway(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		f := beginLoop(t, x)
+		f.openMap(3, 4*second, -1, nil)
+		f.silence("w0")
+		f.run(footholdPatience - second/2)
+		f.wantRunning("map", 0)
+		f.run(second + second/2)
+		f.wantKept(0)
+		f.wantRunning("map", 3)
+
+		f.do(&WorkerHeard{Worker: "w0", Incarnation: 1})
+		f.run(spreadAfter + 5*second)
+		f.wantKept(4)
+		f.wantRounds(20)
+		f.wantNoLoss()
+	})
+}
+
 func TestFootholdOutlastsALookAtAMember(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		f := beginLoop(t, x)
