@@ -294,8 +294,15 @@ func expectLentRetries(e *evidence, want view) {
 	}
 }
 
+// expectSetups includes a loop that the event removes, if it cancels tasks of that loop first. These
+// tasks can displace a setup while the loop still exists.
 func expectSetups(e *evidence, want view) {
-	isRemembered := func(loop string) bool { return e.s.StepInfo(loop, nil) != nil }
+	isRemembered := func(loop string) bool {
+		cancelsItsTask := func(x Effect) bool {
+			return x.Kind == TaskEnded && x.Task.State == Cancelled && e.seen.of(x.Task).step == loop
+		}
+		return e.s.StepInfo(loop, nil) != nil || slices.ContainsFunc(e.effects, cancelsItsTask)
+	}
 	for _, t := range e.expired() {
 		isOfClient := t.Source() == source.Client || t.Source() == source.Call
 		hasShortKeep := t.Options != nil && t.Options.Keep != 0 && t.Options.Keep < Retention
