@@ -1,6 +1,13 @@
 package scheduler
 
-import "cmp"
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"farm/scheduler/internal/placement"
+)
 
 // ScaleRetention divides the greatest numbers of finished tasks. A state that is loaded has the usual limits again.
 func (s *State) ScaleRetention(divisor uint64) {
@@ -47,7 +54,7 @@ const MemoryForSmallPortions = portionPart * (taskMemory - 1)
 // CheckInvariants compares all redundant data of a state.
 func CheckInvariants(s *State) error {
 	checks := []func(*State) error{checkLive, checkLines, checkSchedules, checkJobs, checkParkedCounts,
-		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed, checkShares}
+		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed, checkShares, checkSeats}
 	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkClaims, checkBlocked, checkReady, checkDue, checkOrdered)
 	}
@@ -57,6 +64,22 @@ func CheckInvariants(s *State) error {
 		}
 	}
 	return s.CheckRecords(neverStop)
+}
+
+// checkSeats compares the slots that the placement keeps with the footholds of the loops.
+func checkSeats(s *State) error {
+	for _, w := range s.workers.list {
+		var seated []placement.Loop
+		for _, x := range s.steps.loops {
+			if x.foothold.seatOn(w.ID).slots > 0 {
+				seated = append(seated, x.asTenant())
+			}
+		}
+		if keeping := w.place.LoopsKeepingFrom(math.MinInt32); !slices.Equal(keeping, seated) {
+			return fmt.Errorf("worker %s keeps slots for the loops %v, but %v have seats there", w.ID, keeping, seated)
+		}
+	}
+	return nil
 }
 
 // Seat is the part of a worker that a loop keeps.

@@ -219,6 +219,7 @@ func (s *State) advanceStep(x *stepRecord) {
 	switch {
 	case x.stretch.phase == discarding:
 	case x.ending:
+		s.footholds.releaseIfHalted(x, s.moment()) // afterwards a removed loop would look like a running one
 		s.endTasksOf(x)
 	case x.undone:
 	case x.isLoop():

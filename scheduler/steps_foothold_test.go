@@ -204,6 +204,7 @@ func TestNoTaskWaitsOnAWorkerForAKeptSlot(t *testing.T) {
 // keepForOtherLoop lets a loop without tasks keep one slot of w0.
 func (f *sharedFarm) keepForOtherLoop() {
 	f.state.placement.SetKeep("w0", math.MaxUint64, placement.Keep{Slots: 1, Share: 1})
+	f.t.Cleanup(func() { f.state.placement.SetKeep("w0", math.MaxUint64, placement.Keep{}) }) // before CheckInvariants
 }
 
 func TestSeriesLeavesAKeptSlot(t *testing.T) {
@@ -365,6 +366,20 @@ func TestHaltedLoopKeepsNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The loop has no running task, so it can be removed although nobody has stopped it.
+func TestRemovedLoopKeepsNothing(t *testing.T) {
+	f := newSharedFarm(t, keptSeats, 1, 1)
+	f.openLoop("l", simulation{members: 2}, 0)
+	f.run(second)
+	f.submitTaking(second, &Submit{ID: "look", Namespace: "l-0"})
+	f.run(second / 2)
+	f.wantKept(2)
+	f.do(&ChangeStep{ID: "l", Change: RemoveStep})
+	f.openMap(8, hour, -1, nil)
+	f.run(second)
+	f.wantRunning("map", 2)
 }
 
 func TestWaitingLoopGivesItsSlotsAway(t *testing.T) {
