@@ -82,6 +82,14 @@ func checkSeats(s *State) error {
 	return nil
 }
 
+// NextDeadlineWithoutReviews is like State.NextDeadline, but ignores the reviews of footholds.
+func NextDeadlineWithoutReviews(s *State) int64 {
+	holders := s.footholds.draftHolders
+	defer func() { s.footholds.draftHolders = holders }()
+	s.footholds.draftHolders = &draftHolders{steps: &stepStore{}}
+	return s.NextDeadline()
+}
+
 // Seat is the part of a worker that a loop keeps.
 type Seat struct {
 	Priority     int32

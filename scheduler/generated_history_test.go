@@ -367,7 +367,7 @@ func (h *history) wait(nanoseconds int64) bool {
 	h.log("  %s later", describeTime(nanoseconds))
 	end := h.now + nanoseconds
 	for i := 0; i < maxTicks && !h.happens("outage", 3); i++ {
-		if at := h.s.NextDeadline(); at != 0 && at < end {
+		if at := h.nextTick(); at != 0 && at < end {
 			h.now = max(h.now, at)
 			h.nextEntry()
 		}
@@ -375,6 +375,15 @@ func (h *history) wait(nanoseconds int64) bool {
 	h.now = max(h.now, end)
 	h.nextEntry()
 	return true
+}
+
+// nextTick returns the time at which the leader proposes an entry, or 0. A comparison of levels needs
+// the same entries in both farms. So a plan without keptSlots has none for the mere review of a foothold.
+func (h *history) nextTick() int64 {
+	if !h.plan.allows(keptSlots) {
+		return NextDeadlineWithoutReviews(h.s)
+	}
+	return h.s.NextDeadline()
 }
 
 // catchUp adds entries until no portion is pending.
