@@ -166,6 +166,9 @@ func (u *seatWatch) checkWaiting(h *history) {
 		if t.Kind != Run || !h.s.Waiting(t) || h.loopOf(t) != nil || !isPlain(h, t) || !IsShutOutByShares(h.s, t) {
 			continue
 		}
+		if followsHigherPriority(h, t) {
+			continue
+		}
 		began, isKnown := u.shutOut[t.Order]
 		if !isKnown {
 			began = h.s.Clock
@@ -176,6 +179,15 @@ func (u *seatWatch) checkWaiting(h *history) {
 		since[t.Order] = began
 	}
 	u.shutOut = since
+}
+
+// followsHigherPriority reports whether a task of the same share would take each slot before a waiting task.
+// Loops make room only for the task that is next.
+func followsHigherPriority(h *history, t *TaskRecord) bool {
+	return slices.ContainsFunc(h.live(), func(other *TaskRecord) bool {
+		isAhead := other.Priority > t.Priority && h.s.Waiting(other) && waitsForAnyWorker(h, other)
+		return isAhead && other.Requirements() == nil && partyOf(h, other) == partyOf(h, t)
+	})
 }
 
 // ---- the differences of level 11 ----
