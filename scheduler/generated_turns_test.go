@@ -104,7 +104,8 @@ func isNextOfItsOwner(h *history, t *TaskRecord, queued []*TaskRecord) bool {
 func holdsUpNobody(h *history, t *TaskRecord, queued []*TaskRecord) bool {
 	return slices.ContainsFunc(earlierJobTasks(h, t, queued), func(other *TaskRecord) bool {
 		couldStart := other.State == Running || waitsForAnyWorker(h, other) // a comparison asks after the start
-		return couldStart && isPlain(h, other) && isPlain(h, t) && slices.Equal(other.Needs(), t.Needs())
+		isFurtherNeed := func(need string) bool { return !slices.Contains(t.Needs(), need) }
+		return couldStart && isPlain(h, other) && isPlainButForLimits(h, t) && !slices.ContainsFunc(other.Needs(), isFurtherNeed)
 	})
 }
 
@@ -138,10 +139,13 @@ func followsSingleTask(h *history, t *TaskRecord) bool {
 }
 
 // isPlain reports whether only its priority, its place and its owner decide when a task starts.
-func isPlain(h *history, t *TaskRecord) bool {
+func isPlain(h *history, t *TaskRecord) bool { return isPlainButForLimits(h, t) && !IsLimited(t) }
+
+// isPlainButForLimits is like isPlain, but the queue or the job of the task can have a limit.
+func isPlainButForLimits(h *history, t *TaskRecord) bool {
 	isFirst := t.Namespace == "" || h.s.Head(t.Namespace) == t
 	hasDemands := t.Requirements() != nil || optionsOf(t).Key != "" || t.Deployment() != nil
-	return isFirst && !hasDemands && !t.IsTransaction() && !IsLimited(t) && h.s.DraftOf(t).Count == 0
+	return isFirst && !hasDemands && !t.IsTransaction() && h.s.DraftOf(t).Count == 0
 }
 
 // couldReplace reports whether a waiting task could have had the slot of one that has started.
