@@ -166,5 +166,15 @@ func KeepInLog(s *State, command Command) {
 	}
 }
 
+// RecordSenders lets each live message know its sender, at any level.
+func RecordSenders(s *State) {
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Parent != "" }) {
+		if parent := s.Task(t.Parent); parent != nil {
+			t.recordSender(parent, recordedSequels)
+			s.memory.count(t)
+		}
+	}
+}
+
 // ForgetMarks removes the marks of a loop, so that no change of its variables refuses it.
 func ForgetMarks(s *State, loop string) { s.steps.removeMarks(s.steps.find(loop)) }

@@ -63,6 +63,11 @@ func (e *evidence) line(namespace string) (list []*sighting) {
 // its commands. So the older level itself computes all consequences of a rule that amounts
 // to such an edit.
 func (e *evidence) replayed(edit func(h *history, c Command)) view {
+	return e.replayedWith(edit, func(*State) {})
+}
+
+// replayedWith is like replayed, and also changes the state after each event.
+func (e *evidence) replayedWith(edit func(h *history, c Command), change func(*State)) view {
 	h := newHistory(e.plan, e.level)
 	h.isAlone = true
 	h.begin()
@@ -72,6 +77,7 @@ func (e *evidence) replayed(edit func(h *history, c Command)) view {
 			if h.eventCount == e.eventCount {
 				return h.view()
 			}
+			change(h.s)
 		}
 	}
 	return nil

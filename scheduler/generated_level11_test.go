@@ -93,6 +93,12 @@ var level11 = levelPair{
 		ordinaryUse: "TestOnlyARepeatedSetupRefusesItsLoop",
 		needs:       "stop a loop, empty the samples",
 		expect:      expectEmptiedSamples,
+	}, {
+		reason:      "a message that knows its sender counts for more in the account of memory",
+		ordinaryUse: "TestAccountFollowsTheHeap",
+		needs:       "add a task to a job, message, burst of messages, limit the memory",
+		seed:        15,
+		expect:      expectCountedSenders,
 	}},
 }
 
@@ -184,4 +190,11 @@ func expectEmptiedSamples(e *evidence, want view) {
 			ForgetMarks(h.s, c.ID)
 		}
 	}))
+}
+
+// expectCountedSenders gives the messages of the older level their senders, so that its memory is full as early.
+func expectCountedSenders(e *evidence, want view) {
+	if e.command != nil && e.s.Memory().Max != 0 {
+		e.wantAll(want, e.replayedWith(func(*history, Command) {}, RecordSenders))
+	}
 }
