@@ -139,6 +139,9 @@ func WaitsForItsHolder(s *State, t *TaskRecord) bool {
 	return s.DraftOf(t).Count > 0 || isLaidOut
 }
 
+// IsOfLostStretch reports whether a live task only waits for the portion that removes it with its stretch.
+func IsOfLostStretch(s *State, t *TaskRecord) bool { return s.steps.isDropped(t) }
+
 // IsQueuePaused reports whether the queue of a submission is paused.
 func IsQueuePaused(s *State, c *Submit) bool {
 	q := s.placement.Queue(c.Options.queue())

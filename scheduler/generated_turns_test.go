@@ -145,7 +145,8 @@ func isPlain(h *history, t *TaskRecord) bool { return isPlainButForLimits(h, t) 
 func isPlainButForLimits(h *history, t *TaskRecord) bool {
 	isFirst := t.Namespace == "" || h.s.Head(t.Namespace) == t
 	hasDemands := t.Requirements() != nil || optionsOf(t).Key != "" || t.Deployment() != nil
-	return isFirst && !hasDemands && !t.IsTransaction() && h.s.DraftOf(t).Count == 0
+	isTiedToStretch := h.s.DraftOf(t).Count > 0 || IsOfLostStretch(h.s, t)
+	return isFirst && !hasDemands && !t.IsTransaction() && !isTiedToStretch
 }
 
 // couldReplace reports whether a waiting task could have had the slot of one that has started.
