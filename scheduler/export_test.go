@@ -34,6 +34,9 @@ var (
 	UseUpPortions     = (*State).useUpPortions
 )
 
+// RenewPortionOfRetries lets the present entry choose workers for retries, also after UseUpPortions.
+func RenewPortionOfRetries(s *State) { s.entry.spent[avoiding] = 0 }
+
 // StepOf returns the ID of the step or loop to which a task belongs, or "".
 func StepOf(t *TaskRecord) string {
 	if t.link() == nil {

@@ -232,6 +232,9 @@ func (h *history) wouldDiverge() bool {
 	})
 }
 
+// putOffRetries is the situation in which a busy entry leaves the choice of a worker for a retry to the next entry.
+const putOffRetries = "put-off retries"
+
 // nextEntry ends a log entry, and begins another.
 func (h *history) nextEntry() {
 	h.index.Applied(h.s)
@@ -242,6 +245,9 @@ func (h *history) nextEntry() {
 		r.state.Advance(h.now)
 		if isBusy {
 			UseUpPortions(r.state)
+		}
+		if isBusy && !h.plan.allows(putOffRetries) {
+			RenewPortionOfRetries(r.state)
 		}
 	}
 	h.follow(entryBegins, Result{Code: OK})

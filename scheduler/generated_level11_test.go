@@ -16,11 +16,11 @@ var level11 = levelPair{
 	newFeatures: []string{"receive files", "free files", "shortage of a worker", "awaited stretch", "model loop"},
 	// No turn may change anything if slots are plenty, if all work has one owner, or among single tasks.
 	// Turns still reorder the starts of one command. A line then gets other tasks in advance if one of
-	// these starts asks for resources.
+	// these starts asks for resources. A retry that is put off holds up only the tasks of its own owner.
 	avoidedInTurn: [][]string{
-		{"scarce workers", "resources"},
+		{"scarce workers", "resources", putOffRetries},
 		{"loop", "run rounds", "secured farm"},
-		{"loop", "run rounds", "map", "map of a colleague", "add a task to a job"},
+		{"loop", "run rounds", "map", "map of a colleague", "add a task to a job", putOffRetries},
 	},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
