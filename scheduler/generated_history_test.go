@@ -187,6 +187,9 @@ func (h *history) start(records *records) {
 	h.nextEntry()
 }
 
+// shortenedBackoffs is the situation in which the ID of a task decides how much its backoff is shortened.
+const shortenedBackoffs = "shortened backoffs"
+
 func (h *history) load(records *records) *replica {
 	r := &replica{records: records.clone()}
 	var err error
@@ -195,6 +198,9 @@ func (h *history) load(records *records) *replica {
 	}
 	if h.crowded {
 		r.state.ScaleRetention(MaxFinished / 5)
+	}
+	if !h.plan.allows(shortenedBackoffs) {
+		r.state.KeepFullBackoffs()
 	}
 	return r
 }

@@ -17,8 +17,9 @@ var level11 = levelPair{
 	// No turn may change anything if slots are plenty, if all work has one owner, or among single tasks.
 	// Turns still reorder the starts of one command. A line then gets other tasks in advance if one of
 	// these starts asks for resources. A retry that is put off holds up only the tasks of its own owner.
+	// Turns also use up serial numbers, which are part of the IDs of a loop's tasks.
 	avoidedInTurn: [][]string{
-		{"scarce workers", "resources", putOffRetries},
+		{"scarce workers", "resources", putOffRetries, shortenedBackoffs},
 		{"loop", "run rounds", "secured farm"},
 		{"loop", "run rounds", "map", "map of a colleague", "add a task to a job", putOffRetries},
 	},
