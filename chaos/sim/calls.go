@@ -237,7 +237,8 @@ func (c *checker) callEnded(k *expectedTask, t *scheduler.TaskRecord) {
 	if k.final == scheduler.Cancelled {
 		c.cancelled = append(c.cancelled, k)
 	}
-	if call.reply != nil && call.reply.final == 0 {
+	// The removal of its object ends a reply at once, even if only a later portion cancels its task.
+	if call.reply != nil && call.reply.final == 0 && !call.reply.call.unwanted {
 		expired := k.deadline > 0 && c.clock >= k.deadline
 		call.replied = k.final != scheduler.Failed || call.declined || call.stopped || expired
 	}
