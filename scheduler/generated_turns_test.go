@@ -81,7 +81,7 @@ func (u *commonTurns) follow(h *history, e *event) {
 		hasStarted := x.Kind == Assigned && x.Task.State == Running && x.Attempt == x.Task.Attempt
 		endsInItsLine := func(y Effect) bool { return y.Kind == TaskEnded && y.Task.Namespace == x.Task.Namespace }
 		if hasStarted && !slices.ContainsFunc(e.effects[i:], endsInItsLine) && !HasPendingChanges(h.s) { // it has shared no slot
-			u.checkStart(h, x.Task, queued)
+			u.checkStart(h, x.Task, queued, e.effects[i+1:])
 		}
 	}
 	u.waited = waited
@@ -163,7 +163,15 @@ func (u *commonTurns) couldReplace(h *history, t, started *TaskRecord) bool {
 	return suits && waitsForAnyWorker(h, t)
 }
 
-func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*TaskRecord) {
+// jobStartsLater reports whether the effects assign a job's task that a single task has waited behind.
+func jobStartsLater(h *history, t *TaskRecord, later []Effect) bool {
+	return slices.ContainsFunc(later, func(x Effect) bool {
+		return x.Kind == Assigned && len(earlierJobTasks(h, t, []*TaskRecord{x.Task})) > 0
+	})
+}
+
+// checkStart checks one start. later has the effects that follow it in the same event.
+func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*TaskRecord, later []Effect) {
 	if !isPlain(h, started) {
 		return
 	}
@@ -177,7 +185,7 @@ func (u *commonTurns) checkStart(h *history, started *TaskRecord, queued []*Task
 		if areSingles || winner.owner == loser.owner {
 			// A job does not wait for a single task of its token that waits for the task of another token.
 			isExempt := winner.isJob() && loser.isSingle && !isNextOfItsOwner(h, t, queued)
-			waitsForJob := winner.owner != loser.owner && followsJob(h, t)
+			waitsForJob := winner.owner != loser.owner && (followsJob(h, t) || jobStartsLater(h, t, later))
 			if IsPlacedBefore(t, started) && !isExempt && !waitsForJob {
 				h.fail(outOfOrder, "%s of %s starts before %s of %s", started.ID, winner.owner, t.ID, loser.owner)
 			}
