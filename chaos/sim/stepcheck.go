@@ -216,12 +216,25 @@ func (c *checker) stepTaskEnded(k *expectedTask) {
 		if k.work.op == opPart {
 			x.excused[position] = true
 		}
+		if x.loop != nil {
+			c.forgetLostMessages(k)
+		}
 	case x.isGivenUp():
 		c.w.fail("undo", "task %s succeeds after step %s was undone or removed", k.id, x.id)
 	case x.loop != nil:
 		c.checkLoopOrder(k)
 	case position >= 0:
 		c.checkPartIsFirst(k, position)
+	}
+}
+
+// forgetLostMessages follows a task of a loop that has failed or was cancelled. The loop withholds its
+// other messages to that namespace again, so their lost attempts cannot continue.
+func (c *checker) forgetLostMessages(ended *expectedTask) {
+	for _, k := range ended.step.tasks {
+		if k.namespace != "" && k.namespace == ended.namespace && k.work.op != opPart {
+			delete(c.returns.lost, k.id)
+		}
 	}
 }
 
