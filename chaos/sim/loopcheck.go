@@ -87,7 +87,12 @@ func (c *checker) checkRemains() {
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {
 		path := strings.ReplaceAll(key, ":", "/") + "/" // in the key of an earlier attempt, a colon ends the ID
 		isInKey := func(id string) bool { return strings.Contains(path, id+"/") }
-		if slices.ContainsFunc(c.spent, isInKey) && !slices.ContainsFunc(kept, isInKey) {
+		isItsRoute := func(id string) bool { // a failed message watches it, and a sender without a namespace has the name of its task
+			sender := id[:strings.LastIndex(id, "/")]
+			return c.tasks[id].endedBadly() && key == "gl/m "+c.tasks[id].namespace+" /"+sender
+		}
+		isOfKeptMessage := slices.ContainsFunc(kept, isInKey) || slices.ContainsFunc(kept, isItsRoute)
+		if slices.ContainsFunc(c.spent, isInKey) && !isOfKeptMessage {
 			c.w.fail("growth", "the record %q outlasts its task", key)
 		}
 	}
