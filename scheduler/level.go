@@ -437,6 +437,8 @@ const (
 	// namedDiscards is the level from which a loop blames the full memory, and not a worker, if a discarded attempt
 	// costs its stretch. See awaitMemory.
 	namedDiscards = 11
+	// separateEnds is the level from which the undo and the removal of a loop do not overlap. See otherEndAllowed.
+	separateEnds = 11
 	// recordedSetups is the level from which the mark of a loop has its setup, and the changes of the
 	// variables that it only reads. See steps_setups.go and steps_changes.go.
 	recordedSetups = 11

@@ -93,6 +93,9 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 	case c.Change == SealStep || c.Change == StopStep || isInterruption:
 		return Result{Code: OK}
 	}
+	if r := x.otherEndAllowed(c, s.Level); r.Code != OK {
+		return r
+	}
 	running := s.runningWhere(func(t *TaskRecord) bool { return s.steps.of(t) == x })
 	if len(running) > 0 || x.stretch.phase == committing || x.stretch.isIn(sprinting) {
 		if x.isLoop() {
@@ -108,6 +111,19 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 		if r := s.undoAllowed(x, i, aside[name]); r.Code != OK {
 			return refuse(r.Code, "%s: %s", name, r.Detail)
 		}
+	}
+	return Result{Code: OK}
+}
+
+// otherEndAllowed refuses a removal while the portions of an undo go on, and the other way round. These portions
+// would then follow the wrong rule. For example, they would remove the messages that the undo must keep.
+func (x *stepRecord) otherEndAllowed(c *ChangeStep, level uint64) Result {
+	switch {
+	case level < separateEnds || !x.ending:
+	case x.undone && c.Change == RemoveStep:
+		return refuse(Conflict, "loop %s is being undone: try again", x.id)
+	case !x.undone && c.Change == UndoStep:
+		return refuse(Conflict, "loop %s is being removed: try again", x.id)
 	}
 	return Result{Code: OK}
 }

@@ -81,3 +81,25 @@ func TestStepsWakeInPortions(t *testing.T) {
 		t.Errorf("%d steps stay open", open)
 	}
 }
+
+func TestUndoAndRemovalOfALoopDoNotOverlap(t *testing.T) {
+	for _, order := range [][2]StepChange{{UndoStep, RemoveStep}, {RemoveStep, UndoStep}} {
+		for _, level := range []uint64{separateEnds - 1, separateEnds} {
+			s := newSceneOfLevel(t, level)
+			code := make([]byte, s.smallPortion())
+			s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
+			s.do(&OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &Submit{Kind: Run, Body: code}})
+			for range trio {
+				s.do(&Tick{})
+			}
+			s.do(&SetMemory{Bytes: portionPart, Node: "n"}) // each entry now ends one part
+			s.do(&ChangeStep{ID: "a", Change: order[0]})
+			second := &ChangeStep{ID: "a", Change: order[1]}
+			if level < separateEnds {
+				s.do(second)
+			} else {
+				s.refused(second, Conflict, "try again")
+			}
+		}
+	}
+}
