@@ -10,8 +10,8 @@ import (
 // such a call, the monitor takes away its processor in each read, and then uses much processor time itself.
 const yieldInterval = 5 * time.Millisecond
 
-// Reader is the pipe from which a child reads. Unlike a Pipe, it blocks in the kernel. A child mostly waits for
-// its next request, and the poller would need three more system calls for each.
+// Reader is the pipe from which a child for cells reads. Unlike a Pipe, it blocks in the kernel, because the
+// poller would need three more system calls for each request.
 type Reader struct {
 	file      *os.File
 	lastYield time.Time

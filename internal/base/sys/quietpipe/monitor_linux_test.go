@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(childVariable) == "" {
 		os.Exit(m.Run())
 	}
-	r, w := NewReader(3), NewWriter(4)
+	r, w := NewPollingReader(3), NewWriter(4)
 	answer := make([]byte, 1<<20)
 	for request := []byte{0}; ; {
 		if _, err := r.Read(request); err != nil {
@@ -37,7 +37,8 @@ func needPreemption() {
 	}
 }
 
-// The pauses let the monitor of a child with one processor fall asleep: during a read, and during a write.
+// The pauses let the monitor of a child with one processor fall asleep: before the deadline of the reader, after
+// it, and during a write.
 func TestTightLoopIsPreemptedAfterAWait(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second) // the monitor wakes by itself after a minute
 	defer cancel()
@@ -50,7 +51,7 @@ func TestTightLoopIsPreemptedAfterAWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = theirAnswers.Close()
-	for _, pause := range []time.Duration{0, 25 * time.Millisecond, 200 * time.Millisecond} {
+	for _, pause := range []time.Duration{0, napTime / 2, napTime / 2, 4 * napTime} {
 		for _, bits := range []byte{0, 20} {
 			time.Sleep(pause)
 			_, _ = requests.Write([]byte{bits})

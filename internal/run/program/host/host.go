@@ -46,7 +46,7 @@ func init() {
 	_ = os.Unsetenv(protocol.Variable)
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
 	debug.SetMaxStack(setting.StackBytes)
-	worker = &connection{in: bufio.NewReaderSize(quietpipe.NewReader(protocol.RequestFD), frame.ReadAhead), out: quietpipe.NewWriter(protocol.ResponseFD)}
+	worker = &connection{in: bufio.NewReaderSize(quietpipe.NewPollingReader(protocol.RequestFD), frame.ReadAhead), out: quietpipe.NewWriter(protocol.ResponseFD)}
 	if setting.Main {
 		worker.ready()
 		current.Store(&Task{Request: worker.nextRequest()})
