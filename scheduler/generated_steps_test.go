@@ -207,7 +207,7 @@ func (h *history) skipMessage() bool {
 func (h *history) removeLoop() bool {
 	id := h.loopID()
 	for _, part := range h.partsWithFiles(id) {
-		// The comparison of levels could not tell this part from that of an earlier loop with the ID.
+		// The comparison of levels would confuse this part with a part of an earlier loop that had the same ID.
 		isNamesake := func(t *TaskRecord) bool { return t.ID != part.ID && stableID(t.ID) == stableID(part.ID) }
 		if slices.ContainsFunc(h.finished(), isNamesake) || !h.uses("removal of last files", 1) {
 			return false

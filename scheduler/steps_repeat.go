@@ -93,7 +93,7 @@ func (x *stepRecord) isVacant(position int, tasks taskTable) bool {
 
 // removeInterruptedPart frees the ID of a part that the step's own client has cancelled, so that a
 // script gets past its setup after Ctrl-C. A part with a checkpoint waits for a resumption, which keeps it.
-// So does a part that must not run twice, because only the user can find out what it has done.
+// A part that must not run twice waits too, because only the user can find out its effects.
 func (s *State) removeInterruptedPart(x *stepRecord, position int) {
 	if !x.interrupted {
 		return

@@ -87,7 +87,7 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 }
 
 // bodiesOfRows returns the code that a call through a row can reach. A method of the interface row
-// leads to that of rules, and a column leads to its functions in all rows.
+// reaches the same method of the type rules. A column reaches its function in each row.
 func (s *sources) bodiesOfRows(info *types.Info) map[types.Object][]ast.Node {
 	bodies := map[types.Object][]ast.Node{}
 	for _, f := range s.files {

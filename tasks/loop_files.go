@@ -184,7 +184,7 @@ func (f *LoopFiles) reportReceived(ctx context.Context, page *api.LoopJournal) {
 	f.isDenied = errors.Is(err, ErrDenied)
 }
 
-// isBetweenRounds reports whether the newest parts of a loop are those of its last completed round.
+// isBetweenRounds reports whether the newest parts of a loop belong to its last completed round.
 func isBetweenRounds(x *api.Step) bool {
 	hasEnded := State(x.State) == Succeeded || State(x.State) == Cancelled
 	hasLaterParts := x.Cells > 0 || x.RunningRound > x.Done
