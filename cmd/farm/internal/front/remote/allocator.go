@@ -68,9 +68,10 @@ type allocator struct {
 	live    []*allocation // the oldest first
 	over    chan *allocation
 
-	needed  int       // see slurm.Count
-	askedAt time.Time // for the reason of a pending allocation
-	told    map[string]time.Time
+	needed   int // see slurm.Count, like forLoops
+	forLoops int
+	askedAt  time.Time // for the reason of a pending allocation
+	told     map[string]time.Time
 
 	broken   []string               // machines on which a job only fails
 	failing  map[string]*failingJob // by ID
@@ -137,9 +138,9 @@ func (x *allocator) plan() {
 	if err := x.measure(); errors.Is(err, errors.ErrUnsupported) {
 		x.policy.Stop(err)
 	} else if err != nil { // the renewal of the token reports a farm that stays away
-		x.needed = 0
+		x.needed, x.forLoops = 0, 0
 	}
-	count := slurm.Count{Needed: x.needed, Live: len(x.live)}
+	count := slurm.Count{Needed: x.needed, ForLoops: x.forLoops, Live: len(x.live)}
 	var pending []*allocation
 	for _, a := range x.live {
 		x.recordAccepted(a)
@@ -210,7 +211,7 @@ func (x *allocator) measureJob(ctx context.Context) error {
 }
 
 func (x *allocator) recordDemand(d slurm.Demand) {
-	x.needed = d.Workers
+	x.needed, x.forLoops = d.Workers, d.ForLoops
 	if d.Unasked != "" {
 		x.tell(slog.LevelWarn, "the options of --slurm ask for too little, unless the cluster gives more: the work needs %s", d.Unasked)
 	}
@@ -293,6 +294,8 @@ func (x *allocator) judge(a *allocation) {
 		x.recordUseless(a, a.err)
 	case x.needed > 0 && !a.revoked:
 		x.recordUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
+	case x.forLoops > 0 && !a.revoked:
+		x.policy.Spare(time.Now())
 	}
 }
 

@@ -120,7 +120,8 @@ func (s *Shape) capacityFor(t *tasks.Info) int {
 
 // Demand is the work that waits for workers.
 type Demand struct {
-	Workers int // that could start fitting work at once
+	Workers  int // that could start fitting work at once
+	ForLoops int // further workers for the loops whose rounds run without tasks
 	// Misfit names a need of waiting work that neither the fleet nor another worker meets. It can be empty.
 	Misfit string
 	// Unasked names a need of waiting work for which the options do not ask, until the first worker has joined. It can be empty.

@@ -32,3 +32,28 @@ func TestLoopsShareTheSlotsThatFit(t *testing.T) {
 		}
 	}
 }
+
+func TestSpareAllocationPausesOnlyTheDemandOfLoops(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	ofLoop, ofTasks := Count{ForLoops: 2, Live: 3}, Count{Needed: 1, ForLoops: 2, Live: 3}
+	p := &Policy{Max: 4}
+	p.Accepted()
+	for range maxUselessRounds + 1 {
+		if p.Decide(ofLoop, now) != SubmitOne {
+			t.Fatalf("the loop gets no allocation: %v", p.Stopped())
+		}
+		p.Spare(now)
+		if p.Decide(ofLoop, now.Add(sparePause/2)) == SubmitOne {
+			t.Error("the loop gets a further allocation, although it has left one idle")
+		}
+		if p.Decide(ofTasks, now.Add(sparePause/2)) != SubmitOne {
+			t.Error("waiting tasks get no allocation during the pause")
+		}
+		now = now.Add(sparePause)
+	}
+	p.Spare(now)
+	p.Useful()
+	if p.Decide(ofLoop, now) != SubmitOne {
+		t.Error("the loop gets no replacement for an allocation that has done work")
+	}
+}

@@ -17,6 +17,8 @@ const (
 	avoidTime = 6 * time.Hour
 	// keepPending is the time without waiting work after which pending allocations leave the queue.
 	keepPending = time.Minute
+	// sparePause is the time for which loops cause no allocation after they have left one idle.
+	sparePause = time.Hour
 )
 
 // Policy decides when a fleet submits an allocation. It reads no clock, and asks neither Slurm nor the farm.
@@ -27,6 +29,7 @@ type Policy struct {
 	neededAt   time.Time // the last time at which work has waited
 	pause      time.Duration
 	notBefore  time.Time // the end of the pause
+	spareUntil time.Time // the end of sparePause
 	rounds     int       // generations of useless allocations in a row
 	roundEnded time.Time // allocations from before this time belong to a generation that has counted
 	useless    error     // the reason of the last one
@@ -36,9 +39,10 @@ type Policy struct {
 
 // Count has the numbers on which a decision depends.
 type Count struct {
-	Needed int // further workers for the work that waits
-	Coming int // allocations whose workers have not joined the farm yet
-	Live   int // all pending and running allocations
+	Needed   int // further workers for the work that waits
+	ForLoops int // as in Demand
+	Coming   int // allocations whose workers have not joined the farm yet
+	Live     int // all pending and running allocations
 }
 
 // Decision is the next step of a fleet.
@@ -53,7 +57,11 @@ const (
 
 // Decide returns the next step. The first allocation needs no work, so that the user hears of a wrong option at once.
 func (p *Policy) Decide(c Count, now time.Time) Decision {
-	if c.Needed > 0 || !p.accepted {
+	needed := c.Needed
+	if !now.Before(p.spareUntil) {
+		needed += c.ForLoops
+	}
+	if needed > 0 || !p.accepted {
 		p.neededAt = now
 	}
 	switch {
@@ -61,7 +69,7 @@ func (p *Policy) Decide(c Count, now time.Time) Decision {
 		return WithdrawPending
 	case !p.accepted && c.Live == 0:
 		return SubmitOne
-	case p.accepted && c.Needed > c.Coming && c.Live < p.Max && !now.Before(p.notBefore):
+	case p.accepted && needed > c.Coming && c.Live < p.Max && !now.Before(p.notBefore):
 		return SubmitOne
 	}
 	return Wait
@@ -87,7 +95,13 @@ func (p *Policy) beginPause(now time.Time) {
 }
 
 // Useful records the end of an allocation whose worker has done work.
-func (p *Policy) Useful() { p.rounds, p.pause, p.notBefore = 0, 0, time.Time{} }
+func (p *Policy) Useful() {
+	p.rounds, p.pause, p.notBefore = 0, 0, time.Time{}
+	p.spareUntil = time.Time{} // the loops may have lost a worker
+}
+
+// Spare records the end of an allocation that has stayed idle while only loops asked for workers.
+func (p *Policy) Spare(now time.Time) { p.spareUntil = now.Add(sparePause) }
 
 // Useless records the end of an allocation that has used the account for nothing.
 func (p *Policy) Useless(reason error, submitted, now time.Time) {
