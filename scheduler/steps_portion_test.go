@@ -90,7 +90,7 @@ func TestUndoAndRemovalOfALoopDoNotOverlap(t *testing.T) {
 			s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
 			s.do(&OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &Submit{Kind: Run, Body: code}})
 			for range trio {
-				s.do(&Tick{})
+				s.wait(1)
 			}
 			s.do(&SetMemory{Bytes: portionPart, Node: "n"}) // each entry now ends one part
 			s.do(&ChangeStep{ID: "a", Change: order[0]})
@@ -100,6 +100,27 @@ func TestUndoAndRemovalOfALoopDoNotOverlap(t *testing.T) {
 			} else {
 				s.refused(second, Conflict, "try again")
 			}
+			for range 4 * len(trio) {
+				s.wait(1)
+			}
+			winner := order[0]
+			if level < separateEnds {
+				winner = order[1]
+			}
+			if isRemoved := s.state.StepInfo("a", nil) == nil; isRemoved != (winner == RemoveStep) {
+				t.Errorf("at level %d, after the changes %v, the loop is removed: %t", level, order, isRemoved)
+			}
 		}
+	}
+}
+
+func TestUndoneLoopCanBeRemoved(t *testing.T) {
+	s := newSceneOfLevel(t, separateEnds)
+	s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
+	s.do(&OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &Submit{Kind: Run}})
+	s.do(&ChangeStep{ID: "a", Change: UndoStep})
+	s.do(&ChangeStep{ID: "a", Change: RemoveStep})
+	if s.state.StepInfo("a", nil) != nil {
+		t.Error("the loop is still there")
 	}
 }
