@@ -184,3 +184,9 @@ func RecordSenders(s *State) {
 
 // ForgetMarks removes the marks of a loop, so that no change of its variables refuses it.
 func ForgetMarks(s *State, loop string) { s.steps.removeMarks(s.steps.find(loop)) }
+
+// OverlapsOtherEnd reports whether a command would remove a loop whose undo goes on, or the other way round.
+func OverlapsOtherEnd(s *State, c *ChangeStep) bool {
+	x := s.steps.open[c.ID]
+	return x != nil && x.isLoop() && x.otherEndAllowed(c, separateEnds).Code != OK
+}

@@ -100,6 +100,11 @@ var level11 = levelPair{
 		needs:       "add a task to a job, message, burst of messages, limit the memory",
 		seed:        15,
 		expect:      expectCountedSenders,
+	}, {
+		reason:      "the undo and the removal of a loop do not overlap",
+		ordinaryUse: "TestUndoneLoopCanBeRemoved",
+		needs:       "loop, undo a loop, remove a loop, message, failure, busy entry, shared entry, small portions",
+		expect:      expectSeparateEnds,
 	}},
 }
 
@@ -197,5 +202,18 @@ func expectEmptiedSamples(e *evidence, want view) {
 func expectCountedSenders(e *evidence, want view) {
 	if e.command != nil && e.s.Memory().Max != 0 {
 		e.wantAll(want, e.replayedWith(func(*history, Command) {}, RecordSenders))
+	}
+}
+
+// expectSeparateEnds expects a refusal if the older level was still ending the loop in the other way.
+func expectSeparateEnds(e *evidence, want view) {
+	c, changes := e.command.(*ChangeStep)
+	if !changes {
+		return
+	}
+	overlaps := false
+	e.replayedWith(func(*history, Command) {}, func(s *State) { overlaps = OverlapsOtherEnd(s, c) })
+	if overlaps {
+		e.wantRefusal(want, Conflict)
 	}
 }
