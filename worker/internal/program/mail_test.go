@@ -13,10 +13,17 @@ import (
 	"farm/internal/run/program/protocol"
 	"farm/internal/taskopts"
 	"farm/tasks"
-	"farm/worker/internal/program/testdata/mail"
 )
 
 var offices = builder("mail", "mail")
+
+// mailOrder has the fields of Mailing in testdata/mail. A test cannot import that package, because its import of farm
+// keeps that path when the module is renamed.
+type mailOrder struct {
+	To, Call                string
+	Count, Padding, Delayed int
+	Prints                  bool
+}
 
 // In an idle process, the monitor of the runtime would wake by itself only after a minute.
 func TestTightLoopIsPreemptedWithOneProcessor(t *testing.T) {
@@ -38,7 +45,7 @@ func startOffices(t *testing.T, build func(*gobuild.Package, context.Context, []
 }
 
 // send runs Office.Send in a new namespace.
-func (m *machine) send(task, subtaskBase string, mailing mail.Mailing) *api.Complete {
+func (m *machine) send(task, subtaskBase string, mailing mailOrder) *api.Complete {
 	m.Helper()
 	m.adjust = func(a *api.Assign) {
 		a.Namespace, a.Epoch, a.Load, a.SubtaskBase = tasks.NewID(), 1, &api.Load{}, subtaskBase
@@ -51,7 +58,7 @@ func (m *machine) send(task, subtaskBase string, mailing mail.Mailing) *api.Comp
 
 func TestProgramKnowsTheIDsOfItsMessages(t *testing.T) {
 	m := startOffices(t, (*gobuild.Package).Build)
-	check := func(task, base string, mailing mail.Mailing) {
+	check := func(task, base string, mailing mailOrder) {
 		mailing.To, mailing.Call = "a", "f"
 		c := m.send(task, base, mailing)
 		var ids []string
@@ -61,17 +68,17 @@ func TestProgramKnowsTheIDsOfItsMessages(t *testing.T) {
 			t.Errorf("task %s has got %d IDs that differ from its report: %.300v", task, len(ids), ids)
 		}
 	}
-	check("t1", "", mail.Mailing{Count: taskopts.MaxMessages})
-	check("t2", "t2/r7", mail.Mailing{Count: 3})
-	check("t3", "", mail.Mailing{Count: 5, Delayed: 3})
+	check("t1", "", mailOrder{Count: taskopts.MaxMessages})
+	check("t2", "t2/r7", mailOrder{Count: 3})
+	check("t3", "", mailOrder{Count: 5, Delayed: 3})
 	for length := 36; length <= 40; length++ { // hashes begin with the numbers 1000, 100, 10 and 1
-		check("t/"+strings.Repeat("x", length), "", mail.Mailing{Count: 101})
+		check("t/"+strings.Repeat("x", length), "", mailOrder{Count: 101})
 	}
 }
 
 func TestMethodDoesNotPassARefusedMessage(t *testing.T) {
 	m := startOffices(t, (*gobuild.Package).Build)
-	for want, mailing := range map[string]mail.Mailing{
+	for want, mailing := range map[string]mailOrder{
 		"needs the names":            {Call: "f", Count: 1},
 		"messages that a task sends": {To: "a", Call: "Other.F", Count: taskopts.MaxMessages + 1, Padding: protocol.MaxPostNames - 8},
 		"bytes of the tasks":         {To: "a", Call: "f", Count: 1000, Padding: 1000},
