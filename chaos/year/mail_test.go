@@ -27,7 +27,8 @@ func TestDeadMailWorker(t *testing.T) {
 		t.Skip("takes minutes, and needs -year.full")
 	}
 	const accounts, mailsPerDeposit = 50_000, 500
-	f := startFarm(t, nodeMemory, "--slots", "2", "--allow", "programs")
+	// The loop keeps four slots, and the large deposits use four. With the ninth, other work waits only for memory.
+	f := startFarm(t, nodeMemory, "--slots", "3", "--allow", "programs")
 	peaks := watchPeaks(f)
 	f.openBank(accounts)
 	f.startLoop()
