@@ -18,6 +18,7 @@ var loopSteps = []step{
 	{title: "ring-64: ring-64k in 64 contexts", Contexts: 64, Loop: &timedLoop{Type: "Ring", Size: 8192}},
 	{title: "shuffle-64: 1 KiB from each of 64 contexts to each", Contexts: 64, Loop: &timedLoop{Type: "Shuffle", Size: 128, extraTurns: 4}},
 	{title: "sum-80: sum in 80 contexts", Contexts: 80, Loop: &timedLoop{Type: "Site"}},
+	{title: "sum-cell-80: the same as a cell", Contexts: 80, Loop: &timedLoop{Type: "Site", Cell: "site.cell"}},
 	{title: "heat-stored: heat without --store-every", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, StoresEachTask: true}},
 	{title: "sum-stored: sum without --store-every", Contexts: 8, Loop: &timedLoop{Type: "Site", StoresEachTask: true}},
 }
