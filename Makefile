@@ -270,7 +270,7 @@ bench-engines: ## compare the speed of the engines with compiled Go and CPython:
 	$(GO) test -run XXX -bench Engines -benchtime $(ROUNDS)x ./engine/bench
 
 .PHONY: bench-all
-bench-all: build ## measure all figures of docs/performance.md, in about 40 minutes; needs root, and the tools of bench-peers
+bench-all: build ## measure the figures of docs/performance.md, in 20 to 40 minutes; needs root, and the tools of bench-peers
 	for run in 1 2 3; do bin/farm bench --runs 1 --in-flight 1 --in-flight 256 || exit; done
 	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,rounds,objects,reads,tasks,map,commands,small,files $(PEERS)"
