@@ -81,7 +81,7 @@ func TestDeadMailWorker(t *testing.T) {
 		time.Sleep(10 * time.Second) // their first waits time out
 	})
 	// The nodes now store mails as fast as they can. The other work passes the mail worker's reports,
-	// but the loop and the timer get their slots only after the resumed deposits, which are older.
+	// but the timer gets its slot only after the resumed deposits, which are older.
 	phase("freeing", func() {
 		began := time.Now()
 		mux := tasks.NewMux()
