@@ -107,7 +107,10 @@ func (f commandFarm) testReuseWithChangedCommonFile(t *testing.T) {
 	writeTree(t, f.dir, map[string]string{"common/build": "echo 1 >$1", "common/report": "cat $1", "common/db": ""})
 	run := func(id string, warns bool) {
 		t.Helper()
-		f.run(t, "common/build\ncommon/report\n", "run --here --reuse --detach -j 1 --id "+id+" -- sh {} common/db").has(t, 0)
+		// Without the pause, the first input could change the file before the command has looked at the second, which would then run again.
+		f.run(t, "", "queue pause changed-common").has(t, 0)
+		f.run(t, "common/build\ncommon/report\n", "run --here --reuse --detach --queue changed-common -j 1 --id "+id+" -- sh {} common/db").has(t, 0)
+		f.run(t, "", "queue resume changed-common").has(t, 0)
 		for _, verb := range []string{"wait", "results"} {
 			if r := f.run(t, "", "job "+verb, id); r.code != 0 || strings.Contains(r.err, warning) != warns {
 				t.Errorf("job %s %s: %+v; a warning is wanted: %t", verb, id, r, warns)
