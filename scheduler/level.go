@@ -7,8 +7,12 @@ import "farm/internal/wire"
 // level that introduces them, and the leader raises the level only when every member supports
 // the new one.
 //
-// Levels 1 to 10 are released, and therefore closed: never add, change or remove one of their rules,
-// commands or records. New ones start at level 11, which stays open until a release has it.
+// Levels 1 to 11 are released, and therefore closed: never add, change or remove one of their rules,
+// commands or records. New ones start at level 12, which stays open until a release has it.
+//
+// A farm serves only from FloorLevel on. The rules of lower levels stay because the log holds
+// commands and no decisions, so only they can replay what an earlier release has acknowledged.
+// No package but this one and fsm asks for such a level.
 //
 // To change a rule of Step, add a constant with the open level to the end of this list, and write
 // the new rule beside the old one:
@@ -21,8 +25,10 @@ import "farm/internal/wire"
 const (
 	// FirstLevel is the level of a new state. It has all rules of release 0.1.
 	FirstLevel = 1
+	// FloorLevel is the level of the last release, and the lowest at which a farm serves.
+	FloorLevel = 11
 	// NewestLevel is the highest level that this build supports. No release has it yet.
-	NewestLevel = 11
+	NewestLevel = 12
 
 	// OrderedFolds is the level from which jobs can be ordered. From this level on, results
 	// that are not folded yet do not expire.

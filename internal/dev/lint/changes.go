@@ -12,7 +12,7 @@ import (
 )
 
 // baseline is the commit whose lines are exempt from rulesForNewCode.
-const baseline = "a0ee9f97"
+const baseline = "1fb10ffb8"
 
 // changes has the lines in which a checkout differs from a commit, without their white space.
 type changes struct {

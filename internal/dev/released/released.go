@@ -39,9 +39,10 @@ var (
 	Level8  = Release{Version: "0.8", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
 	Level9  = Release{Version: "0.9", Level: 9, commit: "baa8fd585ded8868fe796fa333f350f14f7d4c9a"}
 	Level10 = Release{Version: "0.10", Level: 10, commit: "a0ee9f978c29ec1809652b92dd9a9163b1402d18"}
+	Level11 = Release{Version: "0.11", Level: 11, commit: "1fb10ffb8b2ba7e539463b8282ed2b26eba651a6"}
 
 	// All lists the releases, the oldest first.
-	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8, Level9, Level10}
+	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8, Level9, Level10, Level11}
 	// Last is the newest release. A test of rules that wait for an upgrade names the release that lacks
 	// them instead, because Last can have the level of this version.
 	Last = All[len(All)-1]

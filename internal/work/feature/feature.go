@@ -7,6 +7,10 @@ import (
 	"fmt"
 )
 
+// Floor is the level of the last release. Nodes, workers and clients work with no peer below it, so
+// only what a higher level adds is a Feature.
+const Floor = 11
+
 // Feature is something that farms or workers have only from a feature level on.
 type Feature int
 
