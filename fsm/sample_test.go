@@ -8,7 +8,7 @@ import (
 	"farm/internal/dev/seeds"
 )
 
-// sampleOfCuts returns the moments of a crash that a test tries: each fifth under -short, and otherwise all.
+// sampleOfCuts returns the moments of a crash that a test tries: all in the nightly tier, and otherwise each fifth.
 func sampleOfCuts(t *testing.T, r *diskreplay.Recording) iter.Seq[*diskreplay.Cut] {
 	return func(yield func(*diskreplay.Cut) bool) {
 		n, step := 0, seeds.Count(5, 1)

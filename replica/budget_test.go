@@ -17,6 +17,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/internal/route"
 	"farm/tasks"
 )
@@ -134,7 +135,7 @@ func beginCall(t *testing.T, ch *credential.Channel, method string, options ...g
 func TestIncomingMessagesOfReadersShareABudget(t *testing.T) {
 	for name, options := range map[string][]grpc.CallOption{"plain": nil, "compressed": {grpc.UseCompressor(gzip.Name)}} {
 		t.Run(name, func(t *testing.T) {
-			if options != nil && testing.Short() {
+			if options != nil && !tier.IsNightly {
 				t.Skip("compresses 250 MiB")
 			}
 			faketime.Test(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -71,7 +72,7 @@ func testOneMoment(x teller, rnd *rand.Rand) {
 		{"many", 24, 200_000, ""},
 		{"large", 4, 300_000, ""},
 	} {
-		if kind.size > 0 && testing.Short() {
+		if kind.size > 0 && !tier.IsNightly {
 			continue // large values take minutes with the race detector
 		}
 		x.ctx = testContext(x.t) // on a busy machine, all kinds together can need more than one deadline

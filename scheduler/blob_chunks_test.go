@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/internal/dev/tier"
 	"farm/internal/wire"
 )
 
@@ -207,7 +208,7 @@ func TestUploadLimits(t *testing.T) {
 		t.Errorf("as much as all may send: %v", r)
 	}
 	refused(send("u", 8), fmt.Sprint(uint64(MaxUploadBytes)))
-	if testing.Short() {
+	if !tier.IsNightly {
 		return
 	}
 	s = mustLoad(plainRecords{})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/wire"
 )
 
@@ -103,7 +104,7 @@ func TestReportLimits(t *testing.T) {
 			}
 		}, want: fmt.Sprintf("submission 10: there are %d namespaces", firstMaxNamespaces)},
 	} {
-		if testing.Short() && name == "unfinished" { // it needs a million tasks
+		if !tier.IsNightly && name == "unfinished" { // it needs a million tasks
 			continue
 		}
 		s, report := runningParent(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/wire"
 	"farm/scheduler/internal/placement"
 )
@@ -242,7 +243,7 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 			}
 		}
 	}
-	if limited == 0 || barred == 0 && !testing.Short() { // bars are rare
+	if limited == 0 || barred == 0 && tier.IsNightly { // bars are rare
 		t.Errorf("machines got %d tasks, and %d tasks were barred", limited, barred)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/worker/internal/outcome"
 )
 
@@ -36,7 +37,7 @@ func TestCausesOfDeath(t *testing.T) {
 		{"failure", "fail panic boom", outcome.Panic, "boom"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if raceDetector && slices.Contains([]string{"stack", "memory", "threads"}, tc.name) {
+			if tier.IsRace && slices.Contains([]string{"stack", "memory", "threads"}, tc.name) {
 				t.Skip("the race detector needs more memory than a child can have")
 			}
 			a := l.inPrivate(tc.name, tc.source)

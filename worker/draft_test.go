@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/run/agent/attempts"
 	"farm/namespace"
 	"farm/worker/internal/drafttest"
@@ -131,7 +132,7 @@ func TestMoreDraftsThanChildren(t *testing.T) {
 }
 
 func TestOutgrownKeeperEncodes(t *testing.T) {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
 	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.MemoryBytes, c.Parts = 4<<30, 128<<20, newMemoryParts() })
@@ -147,7 +148,7 @@ func TestOutgrownKeeperEncodes(t *testing.T) {
 }
 
 func TestKeeperWithoutMemoryIsALoss(t *testing.T) {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
 	s := startStretch(t, func(c *Setup) { c.Limits.MemoryBytes = 128 << 20 })

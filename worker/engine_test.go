@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -88,7 +89,7 @@ func TestVMFailures(t *testing.T) {
 		{"maps", "m := map[int]int{}\nfor range 8 { go func() { for { m[1]++ } }() }\nfor { m[2]++ }", outcome.Panic, "concurrent map", api.Ending_FAILURE},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if raceDetector && (tc.kind == outcome.Memory || tc.kind == outcome.Limit || tc.kind == outcome.Crash) {
+			if tier.IsRace && (tc.kind == outcome.Memory || tc.kind == outcome.Limit || tc.kind == outcome.Crash) {
 				t.Skip("the race detector needs more memory than a child can have, and ends a process for a race")
 			}
 			a := withEngine("ssa", l.inPrivate(tc.name, tc.source))
@@ -130,7 +131,7 @@ func TestYaegiFailures(t *testing.T) {
 		{"large result", "import \"strings\"\nstrings.Repeat(\"x\", 1<<20)", "", "", api.Ending_SUCCESS},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if raceDetector && (tc.name == "stack" || tc.kind == outcome.Memory) {
+			if tier.IsRace && (tc.name == "stack" || tc.kind == outcome.Memory) {
 				t.Skip("the race detector needs more memory than a child can have")
 			}
 			a := withEngine("yaegi", l.inPrivate(tc.name, tc.source))

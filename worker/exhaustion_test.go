@@ -5,13 +5,14 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/worker/internal/outcome"
 )
 
 // TestExhaustedMemory checks the cause with real processes. Chance decides which thread of the
 // runtime is the first without memory.
 func TestExhaustedMemory(t *testing.T) {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
 	l := start(t, func(c *Setup) {
@@ -31,7 +32,7 @@ func TestExhaustedMemory(t *testing.T) {
 
 // The runtime would print the stacks of all these goroutines before it ends the process.
 func TestTooManyGoroutines(t *testing.T) {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
 	l := start(t, func(c *Setup) {

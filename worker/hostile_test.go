@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )
@@ -66,7 +67,7 @@ func TestHostileSource(t *testing.T) {
 //
 //farm:long
 func TestBombs(t *testing.T) {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
 	for _, engine := range namespace.Engines() {
@@ -178,7 +179,7 @@ func TestPanicBesideCompiledCode(t *testing.T) {
 func TestLimitsOfAnAttempt(t *testing.T) {
 	const memory = 256 << 20
 	l := start(t, func(c *Setup) {
-		if !raceDetector { // the race detector needs more memory than that
+		if !tier.IsRace { // the race detector needs more memory than that
 			c.Limits.MemoryBytes = memory
 		}
 		c.Limits.OutputBytes = 1000
@@ -206,7 +207,7 @@ func TestLimitsOfAnAttempt(t *testing.T) {
 	}
 	// This comes before the test of threads, because each thread uses 8 MiB of the limit in
 	// a program with cgo.
-	if !raceDetector { // the race detector needs more memory than a child can have
+	if !tier.IsRace { // the race detector needs more memory than a child can have
 		memoryLimits(t, run, memory)
 	}
 	if c := run("threads", "threads 8", time.Hour); c.Ending != api.Ending_SUCCESS {

@@ -10,6 +10,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/namespace/live"
 )
@@ -152,7 +153,7 @@ func TestUnsentRequestLoadsNoNamespace(t *testing.T) {
 
 // The variable fits into the memory of a cell, but its encoding does not.
 func TestStoringGetsFurtherMemory(t *testing.T) {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector multiplies the memory of a child")
 	}
 	l := startLarge(t, newMemoryParts(), func(c *Setup) {

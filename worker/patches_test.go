@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/namespace/live"
 )
@@ -29,7 +30,7 @@ func TestNewListsLeaveLittleGarbage(t *testing.T) {
 	body := e.run(t.Context(), &request{namespace: "s", source: "a, b, c := make([]byte, 9e6), make([]byte, 9e6), make([]byte, 9e6)"}).append(nil)
 	runtime.ReadMemStats(&after)
 	limit := 4.5 * size
-	if raceDetector {
+	if tier.IsRace {
 		limit += 2 * size // there, slices.Grow allocates twice
 	}
 	if n := after.TotalAlloc - before.TotalAlloc; len(body) < size || float64(n) > limit {

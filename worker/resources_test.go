@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/base/sys/gcpace"
+	"farm/internal/dev/tier"
 	"farm/internal/resources"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
@@ -20,7 +21,7 @@ const mib = resources.MiB
 
 // startOffering starts a worker with resources. It skips the test if children cannot have a memory limit.
 func startOffering(t *testing.T, change func(*Setup)) *leader {
-	if raceDetector {
+	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
 	l := start(t, func(c *Setup) {

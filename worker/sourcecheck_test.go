@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -21,7 +22,7 @@ func TestCheckOfSourceCostsAtMostAChild(t *testing.T) {
 	l := start(t, func(c *Setup) {
 		c.Slots, c.MaxChildren = 1, 1
 		c.Limits.StackBytes = 1 << 20
-		if !raceDetector { // the race detector needs more memory than that
+		if !tier.IsRace { // the race detector needs more memory than that
 			c.Limits.MemoryBytes = 128 << 20
 		}
 	})
@@ -33,7 +34,7 @@ func TestCheckOfSourceCostsAtMostAChild(t *testing.T) {
 		{"memory", outcome.Memory, "out of memory"},
 		{"progress", outcome.Crash, "broke its connection"},
 	} {
-		if raceDetector && (c.source == "stack" || c.source == "memory") {
+		if tier.IsRace && (c.source == "stack" || c.source == "memory") {
 			continue // the race detector maps more than any limit
 		}
 		f := runner.Blame(l.check(t.Context(), c.source))

@@ -2,17 +2,15 @@ package methods
 
 import (
 	"encoding/json"
-	"flag"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
-
-var withLibraries = flag.Bool("libraries", false, "download the modules of testdata/libraries, and store their types")
 
 // outcome is what farm does with a type. The zero outcome means that all results are right, without a warning.
 type outcome struct {
@@ -73,9 +71,7 @@ var outcomes = map[string]outcome{
 }
 
 func TestTypesOfLibraries(t *testing.T) {
-	if !*withLibraries {
-		t.Skip(`"make test-libraries" runs this test`)
-	}
+	tier.Nightly(t)
 	const steps = 4
 	first := newUser(t)
 	program, err := shared.client.Build(t.Context(), "testdata/libraries", tasks.BuildOptions{})

@@ -1,7 +1,6 @@
 package moved
 
 import (
-	"flag"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -10,17 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
-var testLimits = flag.Bool("limits", false, "fill a variable and a namespace to their limits")
-
 // TestStatedLimits works with the largest variable in a full namespace, on nodes with default flags.
+// It needs 12 GiB of memory and 6 GiB of disk.
 func TestStatedLimits(t *testing.T) {
-	if !*testLimits {
-		t.Skip("make test-limits runs this test")
-	}
+	tier.Nightly(t)
 	const elements = 512 << 20 / 8
 	c, cl := start(t)
 	ctx := limited(t, time.Hour)

@@ -19,13 +19,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
-var (
-	enabled = flag.Bool("sshd", false, "run the test and the benchmark, which need root and OpenSSH")
-	inside  = flag.Bool("inside", false, "the process already runs in its namespaces")
-)
+var inside = flag.Bool("inside", false, "the process already runs in its namespaces")
 
 // user is the ID of the account "farmer", which exists only in the namespaces.
 const user = 64123
@@ -112,7 +110,7 @@ Host closed
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if !*enabled || *inside {
+	if !tier.IsNightly || *inside || missingTools() != nil {
 		m.Run()
 		return
 	}
@@ -122,12 +120,20 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func runInNamespaces() error {
+// missingTools returns an error if this machine cannot run the servers.
+func missingTools() error {
+	if os.Geteuid() != 0 {
+		return os.ErrPermission
+	}
 	for _, program := range []string{"/usr/sbin/sshd", "ssh", "unshare", "ip"} {
-		if _, err := exec.LookPath(program); err != nil || os.Geteuid() != 0 {
-			return errors.New("install openssh-server and iproute2, and run the test as root")
+		if _, err := exec.LookPath(program); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+func runInNamespaces() error {
 	dir, err := os.MkdirTemp("", "farm-sshd-")
 	if err != nil {
 		return err
@@ -151,8 +157,9 @@ func runInNamespaces() error {
 type lab struct{ testing.TB }
 
 func newLab(t testing.TB) lab {
+	tier.Nightly(t)
 	if !*inside {
-		t.Skip("make test-ssh runs this")
+		tier.Need(t, "root, openssh-server and iproute2", missingTools())
 	}
 	return lab{t}
 }

@@ -2,6 +2,6 @@
 // with 1 GiB each, while the test moves their clocks forward. The results must equal a model, and the
 // memory and the disks of the nodes must level off.
 //
-// By default the test runs with small numbers. The flag -year.full selects the real ones, and adds a
-// test of farms whose memory is full.
+// The gate runs it with small numbers. The nightly tier has the real ones, which need 15 GB of disk, and
+// adds tests of farms whose memory is full.
 package year

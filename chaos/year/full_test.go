@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -37,9 +38,7 @@ var (
 // TestFullFarm fills the account of memory with one backlog, and then changes all of its tasks at once, three times.
 // No node may die, and the other users of the farm must get the results of their model.
 func TestFullFarm(t *testing.T) {
-	if !*fullYear {
-		t.Skip("takes minutes, and needs -year.full")
-	}
+	tier.Nightly(t)
 	for _, c := range []struct{ memory, percent int }{{nodeMemory, 100}, {nodeMemory, 125}, {leastNodeMemory, 125}} {
 		t.Run(fmt.Sprintf("%dMiB-%d", c.memory>>20, c.percent), func(t *testing.T) {
 			f := startFarm(t, c.memory, "--slots", "1")

@@ -17,15 +17,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // TestDeadMailWorker runs the example of docs/operate.md. Only the deposits may stop, because they
 // send mails. All other work must go on without a refusal.
 func TestDeadMailWorker(t *testing.T) {
-	if !*fullYear {
-		t.Skip("takes minutes, and needs -year.full")
-	}
+	tier.Nightly(t)
 	const accounts, mailsPerDeposit = 50_000, 500
 	// The loop keeps four slots, and the large deposits use four. With the ninth, other work waits only for memory.
 	f := startFarm(t, nodeMemory, "--slots", "3", "--allow", "programs")

@@ -1,15 +1,13 @@
 package year
 
 import (
-	"flag"
 	"slices"
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
-
-var fullYear = flag.Bool("year.full", false, "live through the year with its real numbers")
 
 // The numbers that both forms of the test share.
 const (
@@ -86,7 +84,7 @@ type run struct {
 
 func startRun(t *testing.T) *run {
 	r := &run{farm: startFarm(t, nodeMemory, "--no-work"), size: shortSize}
-	if *fullYear {
+	if tier.IsNightly {
 		r.size = fullSize
 	}
 	r.model = newModel(r.size.customers)

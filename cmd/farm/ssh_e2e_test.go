@@ -16,7 +16,7 @@ import (
 	"farm/tasks"
 )
 
-// standInSSH runs the command on this machine. "make test-ssh" uses the real one. The file HOST.pid names the newest
+// standInSSH runs the command on this machine. Package chaos/sshd uses the real one. The file HOST.pid names the newest
 // login, and the file HOST.down makes a host unreachable.
 const standInSSH = `#!/bin/sh
 here=${0%/*}

@@ -2,15 +2,14 @@ package main
 
 import (
 	"context"
-	"flag"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-)
 
-var withTables = flag.Bool("tables", false, "run the test that needs Python with pyarrow, pandas, duckdb and openpyxl")
+	"farm/internal/dev/tier"
+)
 
 // tableFunctions is a cell whose results have many types.
 const tableFunctions = `import (
@@ -66,9 +65,8 @@ func Show(r Row) string {
 
 // Other programs read the types and values that farm wrote, and farm reads theirs. The script has their side.
 func TestTablesWithPython(t *testing.T) {
-	if !*withTables {
-		t.Skip(`"make test-tables" runs this test`)
-	}
+	tier.Nightly(t)
+	tier.Need(t, "Python's libraries for tables", exec.Command("python3", "-c", "import pyarrow, pandas, duckdb, openpyxl").Run())
 	script, err := filepath.Abs("testdata/tables.py")
 	if err != nil {
 		t.Fatal(err)

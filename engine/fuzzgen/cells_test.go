@@ -12,6 +12,7 @@ import (
 
 	"farm/engine/fuzzgen/internal/random"
 	"farm/engine/vm/rtype"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 	"farm/namespace/live"
 )
@@ -155,11 +156,9 @@ func compareEngines(ctx context.Context, vm, yaegi *cellRunner, p random.Program
 // TestSearchYaegi compares yaegi with the vm, which needs no compiler, and shrinks the programs that differ. Its memory grows
 // with each program, so use several short runs with different values of -seed:
 //
-//	go test ./engine/fuzzgen -run TestSearchYaegi -search 2m -v
+//	go test -tags slow ./engine/fuzzgen -run TestSearchYaegi -search 2m -v
 func TestSearchYaegi(t *testing.T) {
-	if *search == 0 {
-		t.Skip("it looks for new programs that differ: -search 2m")
-	}
+	tier.Nightly(t)
 	end, counts := time.Now().Add(*search), map[string]int{}
 	for first := *seed; time.Now().Before(end); first += programsPerFile {
 		t.Run(fmt.Sprint(first), func(t *testing.T) { searchYaegi(t, first, counts) })

@@ -18,6 +18,7 @@ import (
 	"farm/engine/fuzzgen"
 	"farm/engine/fuzzgen/internal/random"
 	"farm/engine/vm/rtype"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 	"farm/namespace/live"
 )
@@ -36,18 +37,16 @@ const (
 func TestPrograms(t *testing.T) { compareWithGo(t, []byte("a few"), fewPrograms) }
 
 var (
-	search = flag.Duration("search", 0, "how long TestSearch looks for programs that differ")
+	search = flag.Duration("search", 30*time.Second, "how long TestSearch looks for programs that differ")
 	seed   = flag.Int("seed", 0, "the first file of TestSearch")
 )
 
 // TestSearch does the same as the fuzz target, but without its time limit, which is too short on a
 // busy machine:
 //
-//	go test ./engine/fuzzgen -run TestSearch -search 20m -timeout 0
+//	go test -tags slow ./engine/fuzzgen -run TestSearch -search 20m -timeout 0
 func TestSearch(t *testing.T) {
-	if *search == 0 {
-		t.Skip("it looks for new programs that differ: -search 20m")
-	}
+	tier.Nightly(t)
 	end := time.Now().Add(*search)
 	for i := *seed; time.Now().Before(end) && !t.Failed(); i++ {
 		compareWithGo(t, fmt.Appendf(nil, "file %d", i), programsPerFile)

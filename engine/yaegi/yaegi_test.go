@@ -7,6 +7,8 @@ import (
 	"io"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 func newEngine(t *testing.T, out io.Writer) *Engine {
@@ -65,7 +67,7 @@ func TestPanicAndTrace(t *testing.T) {
 }
 
 func TestRunEndsWithContext(t *testing.T) {
-	if raceEnabled {
+	if tier.IsRace {
 		t.Skip("yaegi's ExecuteWithContext has a data race on its result when the context ends; Run does not use that result")
 	}
 	for _, body := range []string{"for { }", "select { }", "<-make(chan int)"} {

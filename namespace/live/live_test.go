@@ -13,6 +13,7 @@ import (
 
 	"farm/internal/dev/seeds"
 	"farm/internal/dev/testcells"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 	"farm/namespace/internal/cases"
 	"farm/namespace/internal/item"
@@ -74,7 +75,7 @@ func TestWarmEqualsRestored(t *testing.T) {
 	}
 }
 
-// sampleOfCases returns the cases for an engine: each tenth under -short, and otherwise all.
+// sampleOfCases returns the cases for an engine: all in the nightly tier, and otherwise each tenth.
 func sampleOfCases(engine string) []cases.Case {
 	var sample []cases.Case
 	for group := range slices.Chunk(cases.For(engine), seeds.Count(10, 1)) {
@@ -250,7 +251,7 @@ func transaction(t *testing.T, engine string) {
 func TestCancel(t *testing.T) { onEngines(t, cancel) }
 
 func cancel(t *testing.T, engine string) {
-	if raceEnabled {
+	if tier.IsRace {
 		t.Skip("the interpreter has a data race on a result that is not used when the context ends")
 	}
 	l := newOn(t, engine, LoadOptions{})

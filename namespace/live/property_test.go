@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/internal/dev/testcells"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 )
 
@@ -57,7 +58,7 @@ func as[E error](err error) bool { _, ok := errors.AsType[E](err); return ok }
 func TestFailuresChangeNothing(t *testing.T) { onEngines(t, failuresChangeNothing) }
 
 func failuresChangeNothing(t *testing.T, engine string) {
-	if raceEnabled {
+	if tier.IsRace {
 		t.Skip("the interpreter has a data race on a result that is not used when the context ends")
 	}
 	cells, changes := testcells.Cells(3, 60), testcells.Changes(4, 30)

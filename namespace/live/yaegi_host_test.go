@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"farm/engine/cell"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 )
 
@@ -107,7 +108,7 @@ func panicPosition(t *testing.T, engine string) {
 func TestGoroutinePanicEndsTheRun(t *testing.T) { onEngines(t, goroutinePanicEndsTheRun) }
 
 func goroutinePanicEndsTheRun(t *testing.T, engine string) {
-	if raceEnabled {
+	if tier.IsRace {
 		t.Skip("the interpreter has a data race on a result that is not used when the context ends")
 	}
 	for name, src := range map[string]string{

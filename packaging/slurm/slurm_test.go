@@ -12,14 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
-var (
-	enabled = flag.Bool("slurm", false, "run the test, which needs root and Slurm")
-	inside  = flag.String("inside", "", "the folder of the test, once it runs in its namespaces")
-)
+var inside = flag.String("inside", "", "the folder of the test, once it runs in its namespaces")
 
 // workFolder is where the workers of the user keep their files. The test mounts a folder of its own there.
 // It cannot cover all of /var/tmp, which may contain the checkout.
@@ -220,19 +218,10 @@ func TestSlurm(t *testing.T) {
 		testFleets(c)
 		return
 	}
-	if !*enabled {
-		t.Skip("make test-slurm runs this test")
-	}
-	for _, program := range []string{"slurmctld", "slurmd", "sbatch", "munged", "unshare", "ip"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Fatalf("%v: install slurm-wlm and iproute2, and run the test as root", err)
-		}
-	}
-	for _, program := range []string{"modulecmd", "mpicc.openmpi", "busybox", "micromamba", "apptainer"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Fatalf(`%v: ".ci/run slurm" installs the software of the job scripts`, err)
-		}
-	}
+	tier.Nightly(t)
+	tier.NeedRoot(t)
+	tier.NeedPrograms(t, "slurmctld", "slurmd", "sbatch", "munged", "unshare", "ip")
+	tier.NeedPrograms(t, "modulecmd", "mpicc.openmpi", "busybox", "micromamba", "apptainer") // for the job scripts
 	c := cluster{t, t.TempDir()}
 	c.must(os.Chmod(filepath.Dir(c.dir), 0o755)) // munged insists that all users reach its socket
 	c.must(os.Chmod(c.dir, 0o755))

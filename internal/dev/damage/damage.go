@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
 
 // A bbolt page has a header and then elements of a fixed size. Package boltfile describes them.
@@ -27,19 +28,19 @@ const (
 	freeListKind = 0x10
 )
 
-// The number of other bytes that Copies changes, and of its cuts, with and without the flag -short.
+// The number of other bytes that Copies changes, and of its cuts, in the gate and in the nightly tier.
 const (
 	fewBytes, allBytes = 50, 400
 	fewCuts, allCuts   = 5, 40
 )
 
-// Under the flag -short, Copies changes one in so many bytes of the structure: of those that are zero, and of the others.
+// Outside the nightly tier, Copies changes one in so many bytes of the structure: of those that are zero, and of the others.
 const zeroShare, otherShare = 32, 4
 
 // Copies returns damaged copies of a file, each with a description. A copy is valid until the next one.
 //
-// Copies inverts each bit of the bytes at the offsets in structure, but only one bit of a byte that is zero. Under
-// the flag -short it inverts one bit in a sample of them. It also inverts bits in a sample of other bytes, and cuts
+// Copies inverts each bit of the bytes at the offsets in structure, but only one bit of a byte that is zero. Outside
+// the nightly tier it inverts one bit in a sample of them. It also inverts bits in a sample of other bytes, and cuts
 // the file at a sample of places.
 func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
@@ -47,11 +48,11 @@ func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 		used := len(bytes.TrimRight(file, "\x00"))
 		var bits []int
 		for _, at := range structure {
-			if !testing.Short() && file[at] != 0 {
+			if tier.IsNightly && file[at] != 0 {
 				for bit := range 8 {
 					bits = append(bits, 8*at+bit)
 				}
-			} else if !testing.Short() || r.IntN(zeroShare) == 0 || file[at] != 0 && r.IntN(otherShare) == 0 {
+			} else if tier.IsNightly || r.IntN(zeroShare) == 0 || file[at] != 0 && r.IntN(otherShare) == 0 {
 				bits = append(bits, 8*at+r.IntN(8))
 			}
 		}

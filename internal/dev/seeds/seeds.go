@@ -1,6 +1,6 @@
 // Package seeds chooses the generated cases of tests, so that a commit always gets the same verdict.
 //
-// The variable RAPID_SEED chooses other cases, as "make test-search" does. A package whose tests draw
+// The variable RAPID_SEED chooses other cases, as "make nightly" does. A package whose tests draw
 // cases with rapid imports this one, if only for that effect.
 package seeds
 
@@ -10,9 +10,10 @@ import (
 	"iter"
 	"os"
 	"strconv"
-	"testing"
 
 	_ "pgregory.net/rapid" // defines the flag rapid.seed
+
+	"farm/internal/dev/tier"
 )
 
 // usual is the seed without RAPID_SEED. For rapid, 0 means a random one.
@@ -35,12 +36,12 @@ func init() {
 // Chosen returns the seed of this run.
 func Chosen() uint64 { return chosen }
 
-// Count returns the number of cases that a test runs: few under the flag -short, and otherwise all.
+// Count returns the number of cases that a test runs: all in the nightly tier, and otherwise few.
 func Count(few, all int) int {
-	if testing.Short() {
-		return few
+	if tier.IsNightly {
+		return all
 	}
-	return all
+	return few
 }
 
 // Range returns Count(few, all) consecutive seeds. They begin at 0 unless RAPID_SEED chooses others.

@@ -10,12 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
-var (
-	update  = flag.Bool("update", false, "write more.want from what the Go compiler's programs print")
-	compile = flag.Bool("compile", false, "hold more.want against what the Go compiler's programs print; about a minute")
-)
+var update = flag.Bool("update", false, "write more.want from what the Go compiler's programs print")
 
 // suite is a text file of cases with the answers of compiled Go.
 type suite struct{ file, text, want string }
@@ -38,8 +37,8 @@ func (s suite) textHash() string {
 // TestWantsAreGos compiles the cases of each suite as one Go program, and compares its output
 // with the stored answers. With -update it writes the answers.
 func TestWantsAreGos(t *testing.T) {
-	if !*update && !*compile {
-		t.Skip("compiling all cases takes a minute: -compile")
+	if !*update {
+		tier.Nightly(t)
 	}
 	for _, s := range suites {
 		t.Run(s.file, func(t *testing.T) { s.compareWithGo(t) })

@@ -132,7 +132,7 @@ func TestInstallRenamedModule(t *testing.T) {
 // The tests of package compat open the data and the backups of all releases, and continue their work.
 func TestRenamedModuleOpensTheDataOfAllReleases(t *testing.T) {
 	if !*testcmd.Full {
-		t.Skip("it compiles all of farm again, so only make test-renamed runs it")
+		t.Skip("it compiles all of farm again, so it needs -full")
 	}
 	testcmd.Need(t, "make")
 	source, _ := copyOfFarm(t)
@@ -141,7 +141,7 @@ func TestRenamedModuleOpensTheDataOfAllReleases(t *testing.T) {
 		t.Fatalf("the rename has changed the data of releases:\n%s", changed)
 	}
 	const tests = "^Test(ReleasedData|ReleasedBackups|SecuredData|Stored.*|ArchiveIsCurrent)$"
-	out := testcmd.Run(t, source, "go", "test", "-vet=off", "-v", "-timeout=30m", "-run", tests, "./compat", "./internal/run/program/runtimesrc/generate")
+	out := testcmd.Run(t, source, "go", "test", "-tags=slow", "-vet=off", "-v", "-timeout=30m", "-run", tests, "./compat", "./internal/run/program/runtimesrc/generate")
 	for _, name := range []string{"TestReleasedData", "TestReleasedBackups", "TestStoredWork", "TestStoredState"} {
 		testcmd.Contains(t, out, "--- PASS: "+name+" ")
 	}

@@ -112,7 +112,7 @@ func TestWorkerExtendsItsStopTimeout(t *testing.T) {
 	}
 }
 
-// "make test-slurm" runs the script on a real Slurm, which sets the variable only in some versions.
+// The test of packaging/slurm runs the script on a real Slurm, which sets the variable only in some versions.
 func TestSlurmScript(t *testing.T) {
 	script, dir := unpacked(t, "packaging/slurm/worker.sh"), t.TempDir()
 	testcmd.Write(t, dir+"/squeue", "#!/bin/sh\necho 8 4000000008; echo 7 4000000007; echo 9 NONE\n")

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/sha256"
-	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -19,17 +18,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
-var (
-	enabled = flag.Bool("compare", false, "run the tests, which need root and several tools")
-	binary  string // the farm command
-)
+var binary string // the farm command
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if *enabled {
+	if tier.IsNightly {
 		dir := must(os.MkdirTemp("", "comparison"))
 		defer os.RemoveAll(dir)
 		check(os.Chmod(dir, 0o755))
@@ -40,12 +36,8 @@ func TestMain(m *testing.M) {
 }
 
 func needRoot(t *testing.T) {
-	if !*enabled {
-		t.Skip(`run "make test-comparison" as root`)
-	}
-	if os.Geteuid() != 0 {
-		t.Fatal("the test needs root")
-	}
+	tier.Nightly(t)
+	tier.NeedRoot(t)
 	t.Parallel()
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/gobuild"
 	"farm/worker/internal/drafttest"
 	"farm/worker/internal/program"
@@ -60,7 +61,7 @@ func TestGeneratedStretchesWithoutKeepers(t *testing.T) {
 }
 
 func TestStretchesOfAnEarlierProgram(t *testing.T) {
-	if testing.Short() {
+	if !tier.IsNightly {
 		t.Skip("it compiles the runtime of a release")
 	}
 	m := startBoxes(t, func(p *gobuild.Package, ctx context.Context, archs []string) ([]gobuild.Executable, error) {

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/dev/tier"
 	"farm/internal/program/schema"
 	"farm/internal/run/program/gobuild"
 	"farm/namespace"
@@ -89,7 +90,7 @@ func TestForgottenNamespaceLeavesItsProcess(t *testing.T) {
 }
 
 func TestDeployedProgramOfAnEarlierRelease(t *testing.T) {
-	if testing.Short() {
+	if !tier.IsNightly {
 		t.Skip("it compiles the runtime of a release")
 	}
 	m := startBoxes(t, func(p *gobuild.Package, ctx context.Context, archs []string) ([]gobuild.Executable, error) {

@@ -4,15 +4,13 @@ import (
 	"errors"
 	"os"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
-// The test counts as long, because .ci/run never runs short tests as root.
-//
-//farm:long
 func TestGiveChangesOnlyTheSelectedFiles(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	tier.Nightly(t)
+	tier.NeedRoot(t)
 	t.Chdir(t.TempDir())
 	err := errors.Join(os.MkdirAll("data/raft/wal", 0o700), os.Mkdir("outside", 0o700))
 	for _, name := range []string{"data/raft/wal/segment", "data/raft/foreign", "data/notes", "outside/a", "outside/b"} {

@@ -10,12 +10,13 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"farm/internal/dev/tier"
 	"farm/namespace/value"
 )
 
 // The check and the decoder agree with protobuf about the edits in testdata/messages/edits.txt.
 func TestEditsOfMessages(t *testing.T) {
-	if testing.Short() {
+	if !tier.IsNightly {
 		t.Skip("compiles generated code")
 	}
 	dir := t.TempDir()

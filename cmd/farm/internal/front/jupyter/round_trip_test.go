@@ -1,7 +1,6 @@
 package jupyter
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,16 +9,14 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
-
-var withTables = flag.Bool("tables", false, "run the test that needs Python with pyarrow, pandas, duckdb and openpyxl")
 
 // pandas writes awkward tables in each format. They pass "farm map", and %load and %save, and DuckDB reads the results.
 // Each value is the same, or farm has named its column.
 func TestRoundTripsWithPython(t *testing.T) {
-	if !*withTables {
-		t.Skip(`"make test-tables" runs this test`)
-	}
+	tier.Nightly(t)
+	tier.Need(t, "Python's libraries for tables", exec.Command("python3", "-c", "import pyarrow, pandas, duckdb, openpyxl").Run())
 	c := open(t)
 	var tables []string
 	for seed := range seeds.Range(2, 6) {

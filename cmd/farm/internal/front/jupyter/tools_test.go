@@ -20,13 +20,11 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
-var (
-	withJupyter = flag.Bool("jupyter", false, "run the tests that need Jupyter's programs")
-	pictures    = flag.Bool("pictures", false, "write the picture of the guide; needs JupyterLab and Chromium")
-)
+var pictures = flag.Bool("pictures", false, "write the picture of the guide; needs JupyterLab and Chromium")
 
 const (
 	root    = "../../../../../"
@@ -44,18 +42,13 @@ func jupyterEnv(t *testing.T) []string {
 }
 
 func TestWithJupyter(t *testing.T) {
-	if !*withJupyter {
-		t.Skip(`"make test-jupyter" runs this test`)
-	}
+	tier.Nightly(t)
 	jupyter, err := exec.LookPath("jupyter")
 	python := filepath.Join(filepath.Dir(jupyter), "python3")
 	if err == nil {
 		err = exec.Command(python, "-c", "import jupyter_kernel_test, nbconvert").Run()
 	}
-	if err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {
-		t.Skip("needs jupyter with nbconvert and jupyter_kernel_test:", err)
-	}
-	check(t, err)
+	tier.Need(t, "jupyter with nbconvert and jupyter_kernel_test", err)
 	env := jupyterEnv(t)
 	run := func(t *testing.T, program string, args ...string) []byte {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)

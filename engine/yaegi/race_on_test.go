@@ -1,5 +1,0 @@
-//go:build race
-
-package yaegi
-
-const raceEnabled = true
