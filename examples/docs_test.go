@@ -330,28 +330,6 @@ func TestLinksOfPages(t *testing.T) {
 	}
 }
 
-// movedPages only lead to the present place of their text. They stay because the help of a release names them.
-var movedPages = []string{"clusters.md", "here.md", "ssh.md"}
-
-func TestMovedPagesLeadOn(t *testing.T) {
-	for _, name := range movedPages {
-		text, err := os.ReadFile("../docs/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !strings.Contains(string(text), "](") {
-			t.Errorf("docs/%s has no link", name)
-		}
-	}
-}
-
-// Releases 0.7 and 0.8 name this section when they refuse a deployment.
-func TestMovedSectionOfPagesLeadsOn(t *testing.T) {
-	if !slices.Contains(anchors(t, "../docs/state.md"), "#change-a-type") {
-		t.Error(`docs/state.md lacks the heading "Change a type"`)
-	}
-}
-
 // The index leads to each guide and each page of the reference.
 func TestIndexHasAllPages(t *testing.T) {
 	index, err := os.ReadFile("../docs/README.md")
@@ -360,7 +338,7 @@ func TestIndexHasAllPages(t *testing.T) {
 	}
 	for _, page := range pages(t) {
 		name, inManual := strings.CutPrefix(page, "../docs/")
-		unlisted := name == "README.md" || strings.HasPrefix(name, "develop/why/") || slices.Contains(movedPages, name)
+		unlisted := name == "README.md" || strings.HasPrefix(name, "develop/why/")
 		if !inManual || unlisted {
 			continue
 		}
