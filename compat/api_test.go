@@ -1,84 +1,167 @@
 package compat
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"go/types"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
 
 	"farm/internal/dev/released"
 )
 
-// harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
-// caller can break. A new release empties the list.
-var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 10 to 11": "it is defined as the highest level of the build",
-}
+// apiFile has a line for each name that the manual or the examples of the last release show, with
+// the declaration that the name had. TestWriteAPI writes it.
+const apiFile = "testdata/api.txt"
 
-// Programs that compile with the last release also compile with this version, and new names have a reason.
+// publicPackages lists the packages whose names can be guarded.
+var publicPackages = []string{".", "./backup", "./coord", "./embedded", "./farmtest", "./localfarm", "./tasks", "./tasks/taskstest"}
+
+// changedOnPurpose lists the guarded names that have changed or gone. Each entry says why no program
+// can break, or names the upgrade step in CHANGELOG.md. A new release empties the list.
+var changedOnPurpose = map[string]string{}
+
+// Each name that the manual or the examples of the last release show still has its declaration.
 func TestReleasedAPI(t *testing.T) {
-	dir := t.TempDir()
-	needHistory(t, released.Last.Export(t.Context(), dir))
-	old, current := loadAPI(t, dir), loadAPI(t, "..")
-	checkNewNames(t, old, current)
-	checkPackageDocs(t, current)
-	found := breaks(old, current)
-	for _, change := range found {
-		if harmless[change] == "" {
-			t.Errorf("programs of release %s can break: %s", released.Last.Version, change)
+	header, list, _ := strings.Cut(string(readFile(t, apiFile)), "\n")
+	if header != apiHeader() {
+		t.Fatalf("%s is not about release %s: run go test ./compat -run WriteAPI -write-api", apiFile, released.Last.Version)
+	}
+	found := breaks(list, loadAPI(t, ".."))
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		if changedOnPurpose[name] == "" {
+			t.Errorf("programs that follow the manual of release %s can break: %s %s", released.Last.Version, name, found[name])
 		}
 	}
-	for change := range harmless {
-		if !slices.Contains(found, change) {
-			t.Errorf("remove this exception, which matches no change: %s", change)
+	for name := range changedOnPurpose {
+		if found[name] == "" {
+			t.Errorf("remove %s from changedOnPurpose, because it is no change of a guarded name", name)
 		}
 	}
 }
 
-// breaks returns the incompatible changes between two versions, as "PACKAGE: CHANGE".
-func breaks(old, current map[string]*types.Package) (list []string) {
-	for path, p := range old {
-		if current[path] == nil {
-			list = append(list, path+": removed")
-			continue
+func TestOnlyGuardedNamesCanBreak(t *testing.T) {
+	const list = "p.Kept func(int)\np.Gone func()\np.T.Field field int\n"
+	now := library{"p.Kept": {declaration: "func(int)"}, "p.T.Field": {declaration: "field int64"}, "p.New": {declaration: "func()"}}
+	want := map[string]string{"p.Gone": "is gone", "p.T.Field": `was "field int", and is "field int64"`}
+	if got := breaks(list, now); !maps.Equal(got, want) {
+		t.Errorf("the breaks are %q, want %q", got, want)
+	}
+}
+
+func apiHeader() string {
+	return "# The names that the manual and the examples of release " + released.Last.Version + " show. TestWriteAPI writes this file."
+}
+
+// breaks describes what has happened to each name of a list that no longer has its declaration.
+func breaks(list string, now library) map[string]string {
+	found := map[string]string{}
+	for line := range strings.Lines(list) {
+		name, old, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if n := now[name]; n == nil {
+			found[name] = "is gone"
+		} else if n.declaration != old {
+			found[name] = fmt.Sprintf("was %q, and is %q", old, n.declaration)
 		}
-		for _, c := range apidiff.Changes(p, current[path]).Changes {
-			if !c.Compatible {
-				list = append(list, path+": "+c.Message)
+	}
+	return found
+}
+
+// library has the exported names of the public packages, such as "tasks.Client" and "tasks.Client.Submit".
+type library map[string]*exported
+
+// exported is a name of a package, or a field or method of such a name.
+type exported struct {
+	// declaration has what a caller depends on. So it has no names of parameters, and it has the
+	// public name of a type that an internal package declares.
+	declaration string
+	place       token.Position
+	deprecated  bool
+}
+
+// loadAPI returns the library of the module in dir.
+func loadAPI(t *testing.T, dir string) library {
+	t.Helper()
+	loaded := loadSource(t, dir, false, publicPackages...)
+	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.Name, b.Name) })
+	d, deprecated, all := newDescriber(loaded), deprecatedPlaces(loaded), library{}
+	for _, p := range loaded {
+		add := func(name string, o types.Object, declaration string) {
+			place := p.Fset.Position(o.Pos())
+			all[p.Name+"."+name] = &exported{declaration: declaration, place: place, deprecated: deprecated[place]}
+		}
+		for _, o := range exportedObjects(p) {
+			add(o.Name(), o, d.declaration(o))
+			if _, isType := o.(*types.TypeName); isType {
+				for member, declaration := range d.members(o.Type()) {
+					add(o.Name()+"."+member.Name(), member, declaration)
+				}
 			}
 		}
 	}
-	slices.Sort(list)
+	return all
+}
+
+func exportedObjects(p *packages.Package) (list []types.Object) {
+	for _, name := range p.Types.Scope().Names() {
+		if token.IsExported(name) {
+			list = append(list, p.Types.Scope().Lookup(name))
+		}
+	}
 	return list
 }
 
-// loadAPI returns the packages of the module in dir that other modules can import. It reads their
-// source, which is faster than compiling them.
-func loadAPI(t *testing.T, dir string) map[string]*types.Package {
+// deprecatedPlaces returns the places of the functions and methods that are marked as deprecated.
+func deprecatedPlaces(loaded []*packages.Package) map[token.Position]bool {
+	places := map[token.Position]bool{}
+	for _, p := range loaded {
+		for _, file := range p.Syntax {
+			for _, d := range file.Decls {
+				if fn, ok := d.(*ast.FuncDecl); ok && strings.Contains(fn.Doc.Text(), "\nDeprecated: ") {
+					places[p.Fset.Position(fn.Name.Pos())] = true
+				}
+			}
+		}
+	}
+	return places
+}
+
+// loadSource checks the types of packages from their source, which is faster than compiling them.
+// Only the examples keep the bodies of their functions.
+func loadSource(t *testing.T, dir string, withTests bool, patterns ...string) []*packages.Package {
 	t.Helper()
-	load := func(mode packages.LoadMode, patterns ...string) []*packages.Package {
-		config := &packages.Config{Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"), Mode: mode, ParseFile: parseDeclarations}
-		loaded, err := packages.Load(config, patterns...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return loaded
+	examples, err := filepath.Abs(filepath.Join(dir, "examples"))
+	if err != nil {
+		t.Fatal(err)
 	}
-	var public []string // the others have many further dependencies
-	for _, p := range load(packages.NeedName, "./...") {
-		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
-			public = append(public, p.PkgPath)
+	parse := func(files *token.FileSet, name string, source []byte) (*ast.File, error) {
+		f, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution|parser.ParseComments)
+		if err != nil || strings.HasPrefix(name, examples) {
+			return f, err
 		}
+		for _, d := range f.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok {
+				fn.Body = nil
+			}
+		}
+		return f, nil
 	}
-	loaded := load(packages.NeedName|packages.NeedTypes|packages.NeedSyntax|packages.NeedImports|packages.NeedDeps, public...)
-	api := map[string]*types.Package{}
+	config := &packages.Config{
+		Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"), Tests: withTests, ParseFile: parse,
+		Mode: packages.NeedName | packages.NeedTypes | packages.NeedSyntax | packages.NeedImports | packages.NeedDeps | packages.NeedTypesInfo,
+	}
+	loaded, err := packages.Load(config, patterns...)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, p := range loaded {
 		for _, err := range p.Errors {
 			// Imports are unused without the bodies of functions.
@@ -86,41 +169,163 @@ func loadAPI(t *testing.T, dir string) map[string]*types.Package {
 				t.Fatalf("%s: %v", p.PkgPath, err)
 			}
 		}
-		adoptAliased(p.Types)
-		api[p.PkgPath] = p.Types
 	}
-	return api
+	return loaded
 }
 
-// adoptAliased makes a package the owner of the types that it exports from its own internal packages through aliases.
-// Callers cannot see the difference. But apidiff compares only the name of another package's type, so it would report
-// each move, and miss each change of the fields and methods.
-func adoptAliased(p *types.Package) {
-	for _, name := range p.Scope().Names() {
-		alias, isType := p.Scope().Lookup(name).(*types.TypeName)
-		if !isType || !alias.Exported() {
-			continue
-		}
-		named, isNamed := types.Unalias(alias.Type()).(*types.Named)
-		if !isNamed || named.Obj().Pkg() == nil {
-			continue
-		}
-		if declared := named.Obj(); strings.HasPrefix(declared.Pkg().Path(), p.Path()+"/internal/") {
-			*declared = *types.NewTypeName(declared.Pos(), p, name, named)
+// describer writes declarations. It has the public name of each type that a public package exports.
+type describer map[*types.TypeName]string
+
+func newDescriber(public []*packages.Package) describer {
+	d := describer{}
+	for _, p := range public {
+		for _, o := range exportedObjects(p) {
+			_, isType := o.(*types.TypeName)
+			named, isNamed := types.Unalias(o.Type()).(*types.Named)
+			// The type's own name comes before an alias.
+			if isType && isNamed && (d[named.Obj()] == "" || named.Obj() == o) {
+				d[named.Obj()] = p.Name + "." + o.Name()
+			}
 		}
 	}
+	return d
 }
 
-// parseDeclarations parses a file without the bodies of its functions.
-func parseDeclarations(files *token.FileSet, name string, source []byte) (*ast.File, error) {
-	f, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution)
-	if err != nil {
-		return nil, err
+func (d describer) declaration(o types.Object) string {
+	switch o.(type) {
+	case *types.Const:
+		return "const " + d.typ(o.Type())
+	case *types.Var:
+		return "var " + d.typ(o.Type())
+	case *types.TypeName:
+		parameters := ""
+		if named, ok := types.Unalias(o.Type()).(*types.Named); ok {
+			parameters = d.typeParameters(named.TypeParams())
+		}
+		if _, isStruct := o.Type().Underlying().(*types.Struct); isStruct { // each field is a name of its own
+			return "type" + parameters + " struct"
+		}
+		return "type" + parameters + " " + d.typ(o.Type().Underlying())
 	}
-	for _, d := range f.Decls {
-		if fn, ok := d.(*ast.FuncDecl); ok {
-			fn.Body = nil
+	return d.typ(o.Type())
+}
+
+// members returns the declarations of the exported fields and methods of a type, including promoted ones.
+func (d describer) members(t types.Type) map[types.Object]string {
+	all := map[types.Object]string{}
+	for _, receiver := range []struct {
+		typ  types.Type
+		kind string
+	}{{types.NewPointer(t), "pointer method "}, {t, "method "}} {
+		for method := range types.NewMethodSet(receiver.typ).Methods() {
+			all[method.Obj().(*types.Func).Origin()] = receiver.kind + d.typ(method.Type())
 		}
 	}
-	return f, nil
+	for _, name := range fieldNames(t) {
+		if field, _, _ := types.LookupFieldOrMethod(t, true, nil, name); field != nil && all[field] == "" {
+			all[field] = "field " + d.typ(field.Type())
+		}
+	}
+	maps.DeleteFunc(all, func(o types.Object, _ string) bool { return !o.Exported() })
+	return all
+}
+
+// fieldNames returns the names of the exported fields of a struct and of the structs that it embeds.
+func fieldNames(t types.Type) (names []string) {
+	if pointer, ok := t.(*types.Pointer); ok {
+		t = pointer.Elem()
+	}
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
+			if field.Exported() {
+				names = append(names, field.Name())
+			}
+			if field.Embedded() {
+				names = append(names, fieldNames(field.Type())...)
+			}
+		}
+	}
+	return names
+}
+
+func (d describer) typ(t types.Type) string {
+	switch t := types.Unalias(t).(type) {
+	case *types.Named:
+		name := d[t.Obj()]
+		if name == "" {
+			name, _, _ = strings.Cut(types.TypeString(t, (*types.Package).Name), "[")
+		}
+		if t.TypeArgs().Len() > 0 {
+			name += "[" + d.list(slices.Collect(t.TypeArgs().Types())) + "]"
+		}
+		return name
+	case *types.Pointer:
+		return "*" + d.typ(t.Elem())
+	case *types.Slice:
+		return "[]" + d.typ(t.Elem())
+	case *types.Map:
+		return "map[" + d.typ(t.Key()) + "]" + d.typ(t.Elem())
+	case *types.Signature:
+		return d.signature(t)
+	case *types.Interface:
+		if t.Empty() {
+			return "any"
+		}
+		if t.IsMethodSet() {
+			return d.methodSet(t)
+		}
+	}
+	return types.TypeString(t, (*types.Package).Name)
+}
+
+// methodSet describes an interface. Users can neither call nor implement its unexported methods, so
+// only their presence counts.
+func (d describer) methodSet(t *types.Interface) string {
+	var methods []string
+	for method := range t.Methods() {
+		if method.Exported() {
+			methods = append(methods, method.Name()+" "+d.typ(method.Type()))
+		}
+	}
+	if len(methods) < t.NumMethods() {
+		methods = append(methods, "unexported methods")
+	}
+	return "interface{" + strings.Join(methods, "; ") + "}"
+}
+
+func (d describer) signature(s *types.Signature) string {
+	var parameters, results []string
+	for v := range s.Params().Variables() {
+		parameters = append(parameters, d.typ(v.Type()))
+	}
+	if last := len(parameters) - 1; s.Variadic() {
+		parameters[last] = "..." + strings.TrimPrefix(parameters[last], "[]")
+	}
+	for v := range s.Results().Variables() {
+		results = append(results, d.typ(v.Type()))
+	}
+	text := "func" + d.typeParameters(s.TypeParams()) + "(" + strings.Join(parameters, ", ") + ")"
+	if len(results) > 1 {
+		return text + " (" + strings.Join(results, ", ") + ")"
+	}
+	return strings.Join(append([]string{text}, results...), " ")
+}
+
+func (d describer) typeParameters(list *types.TypeParamList) string {
+	if list.Len() == 0 {
+		return ""
+	}
+	var parameters []string
+	for p := range list.TypeParams() {
+		parameters = append(parameters, p.Obj().Name()+" "+d.typ(p.Constraint()))
+	}
+	return "[" + strings.Join(parameters, ", ") + "]"
+}
+
+func (d describer) list(all []types.Type) string {
+	var names []string
+	for _, t := range all {
+		names = append(names, d.typ(t))
+	}
+	return strings.Join(names, ", ")
 }

@@ -68,7 +68,7 @@ func startDev(t *testing.T, dir string, env []string, args ...string) *dev {
 	return startDevOf(t, current, dir, env, args...)
 }
 
-// startDevOf is like startDev for the farm command of any version from level 3 on.
+// startDevOf is like startDev for another farm command.
 func startDevOf(t *testing.T, binary, dir string, env []string, args ...string) *dev {
 	t.Helper()
 	return start(t, binary, dir, env, readyLine, append([]string{"dev", "--work-dir", t.TempDir()}, args...))
@@ -77,7 +77,13 @@ func startDevOf(t *testing.T, binary, dir string, env []string, args ...string) 
 // startNode is like startDev, but runs one "farm node" on free ports.
 func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 	t.Helper()
-	return start(t, current, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
+	return startNodeOf(t, current, dir, env, args...)
+}
+
+// startNodeOf is like startNode for another farm command.
+func startNodeOf(t *testing.T, binary, dir string, env []string, args ...string) *dev {
+	t.Helper()
+	return start(t, binary, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
 }
 
 // start runs a farm command that serves, and waits until it is ready.
@@ -153,4 +159,13 @@ func (d *dev) mustRun(t *testing.T, args ...string) string {
 		t.Fatalf("farm %q: %v\n%s", args, err, out)
 	}
 	return out
+}
+
+// writeFile writes a file below the folder of the commands.
+func (d *dev) writeFile(t *testing.T, name, text string) {
+	t.Helper()
+	path := filepath.Join(d.dir, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -35,8 +35,8 @@ func (g *grade) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// testReleasedMethods checks that calls without a declaration use the same methods as encoding/json.
-func testReleasedMethods(u goUser) {
+// testMethodsOfJSON checks that calls without a declaration use the same methods as encoding/json.
+func testMethodsOfJSON(u goUser) {
 	type both struct {
 		A pair[badge]
 		B *pair[badge]
@@ -49,8 +49,6 @@ func testReleasedMethods(u goUser) {
 		u.ok(n.Set(u.ctx, fmt.Sprint("v", i), v))
 		u.cell("methods", fmt.Sprint("v", i), string(want))
 	}
-	u.ok(tasks.Scatter(u.ctx, u.View("methods"), "badges", []badge{b}))
-	u.cell("methods", "badges", `[{"N":1}]`)
 
 	third := new(big.Float).SetPrec(200).SetRat(big.NewRat(1, 3))
 	for i, v := range []any{third, big.NewFloat(0.1), big.NewRat(4, 2), new(big.Rat), regexp.MustCompile("a+")} {
@@ -78,8 +76,8 @@ func testTwoForms(u goUser) {
 		u.ok(x.Set(u.ctx, n, v))
 		u.cell("forms-"+engine, "type gauge struct{ N, More int }\nx[0].N", "4")
 		u.refused(n.Set(u.ctx, "x", v), "set the variable with its declaration")
-		back, err := tasks.Gather[gauge](u.ctx, u.View("forms-"+engine), "x")
-		u.ok(err)
+		var back []gauge
+		u.ok(n.Get(u.ctx, "x", &back))
 		u.equal(back, v)
 	}
 	u.roundTrip("untyped", v)
@@ -216,7 +214,6 @@ func testReadMemory(u goUser) {
 	for name, read := range map[string]func() ([]point, error){
 		"Var.Get":    func() ([]point, error) { return x.Get(u.ctx, n) },
 		"Var.Gather": func() ([]point, error) { return x.Gather(u.ctx, view) },
-		"Gather":     func() ([]point, error) { return tasks.Gather[point](u.ctx, view, "x") },
 		"Get": func() (back []point, err error) {
 			err = n.Get(u.ctx, "x", &back)
 			return back, err

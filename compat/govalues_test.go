@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/dev/released"
 	"farm/internal/nsimport"
 	"farm/tasks"
 )
@@ -109,7 +108,7 @@ func TestGoValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for name, test := range map[string]func(goUser){"released types": testReleasedTypes, "beyond JSON": testBeyondJSON, "losses": testLosses,
+	for name, test := range map[string]func(goUser){"types of JSON": testTypesOfJSON, "beyond JSON": testBeyondJSON, "losses": testLosses,
 		"late declaration": testLateDeclaration, "grown receiver": testGrownReceiver,
 		"two forms": testTwoForms, "growth under code": testGrowthUnderCode, "program inputs": testProgramInputs, "memory": testReadMemory,
 		"inputs with methods": testInputsWithMethods,
@@ -119,8 +118,8 @@ func TestGoValues(t *testing.T) {
 	}
 }
 
-// testReleasedTypes has cells that rely on the types which the releases give. It also passes with their farms.
-func testReleasedTypes(u goUser) {
+// testTypesOfJSON checks that a variable without a declaration gets the type of its JSON.
+func testTypesOfJSON(u goUser) {
 	type tagged struct {
 		ID    int64 `json:"id,string"`
 		Shade shade `json:"shade"`
@@ -145,16 +144,14 @@ func testReleasedTypes(u goUser) {
 		{json.RawMessage(`{"a":1}`), `x["a"] + 1`, "2"},
 		{tagged{ID: 7, Shade: 1, note: ""}, `[]any{x["id"] + x["shade"], len(x)}`, `["7#",2]`},
 	} {
-		space := fmt.Sprint("released", i)
+		space := fmt.Sprint("json", i)
 		u.roundTrip(space, c.v)
 		u.cell(space, c.cell, c.want)
 	}
-	testReleasedMethods(u)
+	testMethodsOfJSON(u)
 	mixed := map[string]any{"n": 1, "s": ""}
 	u.ok(u.Namespace("held").Set(u.ctx, "set", mixed))
-	u.ok(u.View("held").Push(u.ctx, "pushed", mixed))
-	u.ok(tasks.Scatter(u.ctx, u.View("held"), "small", []byte{4}))
-	u.cell("held", `set["n"].(int) + int(pushed["n"].(float64)) + small[0]`, "6")
+	u.cell("held", `set["n"].(int)`, "1")
 
 	guarded := &struct {
 		mu     sync.Mutex
@@ -168,7 +165,7 @@ func testReleasedTypes(u goUser) {
 	u.ok(u.Namespace("held").Get(u.ctx, "guarded", &defaults))
 	u.equal(defaults, map[string]int{"N": 1, "M": 2})
 
-	u.ok(u.View("held").Push(u.ctx, "service", struct {
+	u.ok(u.Namespace("held").Set(u.ctx, "service", struct {
 		N      int
 		client *tasks.Client
 		web    *http.Client
@@ -177,7 +174,7 @@ func testReleasedTypes(u goUser) {
 	}{N: 1, client: u.Client, web: &http.Client{Timeout: time.Second}, log: os.Stderr, hooks: []func(){func() {}}}))
 	message := &api.SetKey{Key: "k"}
 	message.ProtoReflect() // fills its internal state
-	u.ok(u.View("held").Push(u.ctx, "message", message))
+	u.ok(u.Namespace("held").Set(u.ctx, "message", message))
 	u.cell("held", "var rate float32", "")
 	u.ok(u.Namespace("held").Set(u.ctx, "rate", 1.0/3))
 	u.cell("held", `[]any{service["N"] + 1, message["key"], rate}`, `[2,"k",0.33333334]`)
@@ -195,7 +192,7 @@ func testBeyondJSON(u goUser) {
 		u.roundTrip(fmt.Sprint("beyond", i), v)
 	}
 	u.cell("beyond0", "x[0]", "255")
-	u.ok(u.View("whole").Push(u.ctx, "strike", 100.0))
+	u.ok(u.Namespace("whole").Set(u.ctx, "strike", 100.0))
 	u.ok(u.Namespace("whole").Set(u.ctx, "many", make([]float64, 200_000)))
 	u.cell("whole", "strike/8 + (many[0]+1)/4", "12.75")
 }
@@ -299,7 +296,7 @@ func testDeclared(u goUser) {
 
 	declaredTrip(u, "best", []point{{1, 2}})
 	u.cell("best", "best := &x[0]", "")
-	u.refused(tasks.Scatter(u.ctx, u.View("best"), "x", []point{}), "(best); first run a cell that sets them to nil")
+	u.refused(tasks.DeclareVar[[]point]("x").Scatter(u.ctx, u.View("best"), []point{}), "(best); first run a cell that sets them to nil")
 	u.cell("best", "best = nil", "")
 	declaredTrip(u, "best", []point{{3, 4}})
 }
@@ -349,12 +346,11 @@ func testGrowth(u goUser) {
 
 func testFailedScatter(u goUser) {
 	view := u.View("s0", "s1", "s2")
-	u.refused(tasks.Scatter(u.ctx, view, "x", []uint64{math.MaxUint64}), "does not fit int")
 	u.refused(view.ScatterJSON(u.ctx, "x", []json.RawMessage{[]byte("1e999")}), "does not fit")
-	u.refused(tasks.Scatter(u.ctx, view, "x", []any{1, func() {}}), "func")
+	u.refused(tasks.DeclareVar[[]any]("x").Scatter(u.ctx, view, []any{1, func() {}}), "func")
 	_, err := u.Namespace("s0").Variable(u.ctx, "x")
 	u.equal(errors.Is(err, tasks.ErrNotFound), true)
-	u.ok(tasks.Scatter(u.ctx, view, "y", []any{1, 2.0}))
+	u.ok(view.ScatterJSON(u.ctx, "y", []json.RawMessage{[]byte("1"), []byte("2.0")}))
 	u.cell("s0", "y[0] / 2", "0.5")
 	u.cell("s2", "append(y, 0.5)[0] * 3", "1.5")
 }
@@ -417,44 +413,4 @@ func testParameterServer(u goUser) {
 	u.cell("server", sendWeights, "")
 	u.cell("w0", "got", "[1,2,0,1,2,0]")
 	u.cell("w1", "got", "[1,2,0,1,2,0]")
-}
-
-// A farm with nodes of release 0.5 refuses values that these nodes would change. After their upgrade, a worker of that release
-// computes with declared variables, and gets no large message.
-func TestGoValuesDuringAnUpgrade(t *testing.T) {
-	m := startMixed(t, released.Level5)
-	u, points := goUser{m.Client, t, m.ctx}, tasks.DeclareVar[[]point]("points")
-	m.lead(oldNode)
-	testReleasedTypes(u)
-	testFailedScatter(u)
-	u.refused(u.View("a").Push(u.ctx, "x", point{1, 2}), "at .x: JSON cannot carry an unexported field; this needs feature level 6")
-	u.refused(points.Set(u.ctx, u.Namespace("a"), nil), "needs feature level 6")
-	run := u.Map(tasks.Map{Source: priceSource, Call: "Price"}, tasks.Values([]json.RawMessage{[]byte(priceInput)}))
-	_, err := run.Submit(u.ctx)
-	u.ok(err)
-	u.equal(strings.Contains(fmt.Sprint(run.Doubts()), "neither converted nor checked"), true)
-	u.cell("a", takeWeights, "")
-	m.on(newNode, func() {
-		_, err := u.Run(u.ctx, tasks.Task{Source: sendWeights})
-		u.refused(err, "need feature level 6")
-	})
-
-	m.upgradeAll()
-	testReleasedTypes(u)
-	startWorker(t, m.prepare(m.old, "worker", "--join", strings.Join(m.nodes.Addrs(), ","), "--name", "old", "--label", "side=old", "--drain-timeout", "1ms"))
-	onOld := func(space, source, want string) {
-		info, err := u.Run(u.ctx, tasks.Task{Namespace: space, Source: source, Labels: map[string]string{"side": "old"}})
-		m.must(err)
-		u.equal(string(info.Value), want)
-	}
-	u.ok(points.Set(u.ctx, u.Namespace("a"), []point{{1, 2}}))
-	onOld("a", "points[0].y", "2")
-	for source, warns := range map[string]bool{priceSource: true, strings.Replace(priceSource, "int }", "int `json:\"unit_price\"` }", 1): false} {
-		info, err := u.Run(u.ctx, tasks.Task{Source: source, Call: "Price", Inputs: []json.RawMessage{[]byte(priceInput)}, Labels: map[string]string{"side": "old"}})
-		m.must(err)
-		u.equal(strings.Contains(info.Notice, `the key "unit_price"`), warns)
-	}
-	onOld("w0", takeWeights, "") // the old worker now holds the namespace
-	testParameterServer(u)
-	m.compare()
 }

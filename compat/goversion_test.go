@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/released"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -68,7 +67,7 @@ func TestMixedGoVersions(t *testing.T) {
 		t.Fatal(err)
 	}
 	toolchain := built.GoVersion
-	m := startMixed(t, released.Last)
+	m := startMixed(t)
 	const currentNode = 1
 	m.upgrade(currentNode)
 	m.change(newNode, next, currentBuild+" with "+toolchain)
@@ -142,7 +141,7 @@ func TestUnknownGoVersion(t *testing.T) {
 	}
 
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "double", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	tasks.Declare[int, int]("double", tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
 	serving, stop := context.WithCancel(ctx)
 	served := make(chan error)
 	go func() { served <- m.Serve(serving, mux, tasks.WorkerOptions{}) }()

@@ -18,7 +18,8 @@ import (
 const openAPIFile = "docs/reference/openapi.yaml"
 
 // The HTTP API has each route, parameter and field of the last release, with the same type. Its answers
-// still have the fields that were always present, and its requests need nothing new.
+// still have the fields that were always present, and its requests need nothing new. A deprecated field
+// may go.
 func TestReleasedRoutes(t *testing.T) {
 	old := describeRoutes(t, releaseFile(t, openAPIFile))
 	now := describeRoutes(t, readFile(t, filepath.Join("..", openAPIFile)))
@@ -112,7 +113,9 @@ func (r *routes) addValue(name string, s *openapi3.Schema, inRequest bool) {
 		}
 	}
 	for field, value := range s.Properties {
-		r.addValue(name+" ."+field, value.Value, inRequest)
+		if !value.Value.Deprecated {
+			r.addValue(name+" ."+field, value.Value, inRequest)
+		}
 	}
 	for _, element := range []*openapi3.SchemaRef{s.Items, s.AdditionalProperties.Schema} {
 		if element != nil {

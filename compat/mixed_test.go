@@ -4,22 +4,19 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/clock"
 	"farm/internal/dev/released"
 	"farm/localfarm"
 	"farm/scheduler"
 	"farm/tasks"
 )
 
-// mixedLimit limits the duration of a test on slow machines. The longest usually takes a minute.
+// mixedLimit limits the duration of a test on slow machines.
 const mixedLimit = 8 * time.Minute
 
 // currentBuild is the name of this version in messages.
@@ -32,35 +29,30 @@ type mixed struct {
 	ctx    context.Context // ends when another goroutine fails the test
 	fail   context.CancelCauseFunc
 	nodes  *localfarm.Cluster
-	clock  string   // path of the file with the offset of the nodes' clocks
 	builds []string // version of each node
 	begun  time.Time
 	dir    string // current folder of commands
-
-	release released.Release
-	old     string // path of the farm command of the release
+	old    string // path of the farm command of the last release
 }
 
-// Numbers of nodes of a mixed farm. The node between them also runs the release.
+// Numbers of the nodes of a mixed farm that get this version last and first. A third node lies between them.
 const (
 	oldNode = 0
 	newNode = 2
 )
 
-// startMixed starts an open farm with two nodes of a release and one of this version. Any of them
-// can be the leader. TestUpgradeKeepsWork shows how a test uses it. The nodes get further arguments.
-func startMixed(t *testing.T, r released.Release, args ...string) *mixed {
+// startMixed starts a secured farm with three nodes of the last release. Any of them can be the leader.
+func startMixed(t *testing.T) *mixed {
 	t.Helper()
-	old := releaseBinary(t, r)
+	old := releaseBinary(t)
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	t.Cleanup(cancel)
 	ctx, fail := context.WithCancelCause(ctx)
-	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{r.Version, r.Version, currentBuild}, begun: time.Now(), dir: t.TempDir(), release: r, old: old}
+	builds := slices.Repeat([]string{released.Last.Version}, 3)
+	m := &mixed{t: t, ctx: ctx, fail: fail, builds: builds, begun: time.Now(), dir: t.TempDir(), old: old}
 	var err error
 	m.nodes, err = localfarm.Start(ctx, localfarm.ClusterOptions{
-		Open: true,
-		Dir:  t.TempDir(), Binary: old, Binaries: []string{"", "", current}, Args: append([]string{"--slots", "4"}, args...),
-		Env:    []string{clock.Variable + "=" + m.clock},
+		Dir: t.TempDir(), Binary: old, Args: []string{"--slots", "2"},
 		OnExit: func(i int, err error) { m.fail(m.ending(i, err)) },
 	})
 	if err != nil {
@@ -71,7 +63,7 @@ func startMixed(t *testing.T, r released.Release, args ...string) *mixed {
 			t.Error(err)
 		}
 	})
-	m.Client, err = tasks.Options{Timeout: time.Minute}.Dial(ctx, m.nodes.Addrs()...)
+	m.Client, err = tasks.Options{Timeout: time.Minute, Token: m.nodes.Token()}.Dial(ctx, m.nodes.Addrs()...)
 	m.must(err)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -109,7 +101,7 @@ func (m *mixed) describe(i int) string {
 const exitDiverged = "exit status 72"
 
 // advice is the end of messages about different states.
-const advice = "a rule of the scheduler must not change while a node of an earlier release is a member"
+const advice = "a rule of the scheduler must not change while a node of the last release is a member"
 
 // ending explains why node i ended unexpectedly.
 func (m *mixed) ending(i int, err error) error {
@@ -178,25 +170,6 @@ func (m *mixed) lead(i int) {
 	m.must(m.nodes.Restart(m.ctx, leader))
 }
 
-// ledBy calls fn while node i is the leader. A busy machine can cause an election at any time, and fn then runs again.
-func (m *mixed) ledBy(i int, fn func()) {
-	m.t.Helper()
-	status := func() *tasks.Status {
-		s, err := m.Status(m.ctx)
-		m.must(err)
-		return s
-	}
-	m.until(m.describe(i)+" did not stay the leader", func() bool {
-		m.lead(i)
-		before := status()
-		if before.Leader != m.nodes.Nodes()[i].ID {
-			return false
-		}
-		fn()
-		return status().Term == before.Term
-	})
-}
-
 // upgrade replaces the release on node i by this version.
 func (m *mixed) upgrade(i int) {
 	m.t.Helper()
@@ -213,20 +186,6 @@ func (m *mixed) change(i int, binary, build string) {
 // folder returns the data folder of node i.
 func (m *mixed) folder(i int) string {
 	return strings.TrimSuffix(m.nodes.LogPath(i), ".log")
-}
-
-// upgradeAll upgrades the remaining nodes and waits for the newest feature level. It compares the
-// states of the nodes before and afterwards.
-func (m *mixed) upgradeAll() {
-	m.t.Helper()
-	m.compare()
-	for i, build := range m.builds {
-		if build != currentBuild {
-			m.upgrade(i)
-		}
-	}
-	m.awaitNewestLevel()
-	m.compare()
 }
 
 // awaitWorkers waits until the workers of all nodes are connected with the leader and take tasks.
@@ -274,29 +233,55 @@ func (m *mixed) command(binary string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// prepare returns such a command.
+// output runs such a command, which has to succeed, and returns its standard output.
+func (m *mixed) output(binary string, args ...string) string {
+	m.t.Helper()
+	var stderr bytes.Buffer
+	cmd := m.prepare(binary, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		m.must(fmt.Errorf("%s %q: %w\n%s%s", binary, args, err, out, &stderr))
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func (m *mixed) expectOutput(what, got, want string) {
+	m.t.Helper()
+	if got != want {
+		m.t.Errorf("%s: got %q, want %q", what, got, want)
+	}
+}
+
+// writeFile writes a file below the folder of the commands.
+func (m *mixed) writeFile(name, text string) {
+	m.t.Helper()
+	(&dev{dir: m.dir}).writeFile(m.t, name, text)
+}
+
+// prepare returns a farm command of any version for the farm.
 func (m *mixed) prepare(binary string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(m.ctx, binary, args...)
 	cmd.Dir = m.dir
-	cmd.Env = append(cmd.Environ(), "FARM_ADDR="+strings.Join(m.nodes.Addrs(), ","))
+	cmd.Env = append(cmd.Environ(), "FARM_ADDR="+strings.Join(m.nodes.Addrs(), ","), "FARM_TOKEN="+m.nodes.Token())
 	return cmd
 }
 
 // checkLevelHeld checks that the farm still has the feature level of the release. It waits
-// until the status names the nodes of the release as the reason, if this version has a higher level.
+// until the status names the nodes of the release as the reason.
 func (m *mixed) checkLevelHeld() {
 	m.t.Helper()
 	var old []string
 	for i, n := range m.nodes.Nodes() {
-		if m.builds[i] != currentBuild && m.release.Level < scheduler.NewestLevel {
+		if m.builds[i] != currentBuild {
 			old = append(old, n.ID)
 		}
 	}
 	m.until(fmt.Sprintf("the status does not say that %q hold back the feature level", old), func() bool {
 		s, err := m.Status(m.ctx)
 		m.must(err)
-		if s.Level != m.release.Level {
-			m.t.Fatalf("the feature level is %d while %q run release %s", s.Level, old, m.release.Version)
+		if s.Level != released.Last.Level {
+			m.t.Fatalf("the feature level is %d while %q run release %s", s.Level, old, released.Last.Version)
 		}
 		return slices.Equal(slices.Sorted(slices.Values(s.HeldBackBy)), old)
 	})
@@ -311,23 +296,6 @@ func (m *mixed) awaitNewestLevel() {
 		return s.Level == scheduler.NewestLevel
 	})
 	m.note("the farm has the feature level %d", scheduler.NewestLevel)
-}
-
-// passDays moves the clocks of all nodes forward by more than a week. After that time, the
-// farm deletes finished tasks.
-func (m *mixed) passDays(load *load) {
-	m.t.Helper()
-	load.hold()
-	defer load.resume()
-	load.settle()
-	const days = 200 * time.Hour
-	later := time.Now().Add(days)
-	m.must(os.WriteFile(m.clock, []byte(days.String()), 0o600))
-	m.until("the clock of the leader did not move", func() bool {
-		i, err := m.Run(m.ctx, tasks.Task{Source: "1"})
-		m.must(err)
-		return !i.Submitted.Before(later)
-	})
 }
 
 // compare waits until all nodes have reported the hash of their state after the same log

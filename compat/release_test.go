@@ -7,14 +7,11 @@ import (
 	"farm/internal/dev/released"
 )
 
-// olderReleases lists the releases before the last one.
-var olderReleases = released.All[:len(released.All)-1]
-
-// releaseBinary returns the path of the farm command of a release. If the Git history is
+// releaseBinary returns the path of the farm command of the last release. If the Git history is
 // incomplete, it skips the test.
-func releaseBinary(t *testing.T, r released.Release) string {
+func releaseBinary(t *testing.T) string {
 	t.Helper()
-	binary, err := r.Binary(t.Context())
+	binary, err := released.Last.Binary(t.Context())
 	needHistory(t, err)
 	return binary
 }

@@ -9,7 +9,7 @@ import (
 // typeMaker generates the source of Go types, of their values, and of functions that show all details of a value.
 type typeMaker struct {
 	*rand.Rand
-	tame   bool // only values that every release carries correctly
+	tame   bool // only values that every way carries
 	names  int
 	basics int // number of basic types so far; they take turns
 	source strings.Builder

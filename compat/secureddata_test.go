@@ -13,7 +13,10 @@ import (
 	"farm/internal/credential"
 )
 
-// denied is the expected output of a command that the farm refuses with exit code 4.
+// exitRefused is the exit code of a command that the farm refuses.
+const exitRefused = 4
+
+// denied is the expected output of such a command.
 const denied = "(refused)"
 
 // step is a farm command with its expected standard output. token is the name of the file with its token,
@@ -146,7 +149,7 @@ func (d *dev) follow(t *testing.T, steps []step) {
 		}
 		out, err := command.Output()
 		got := strings.TrimSuffix(string(out), "\n")
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 4 && c.want == denied {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitRefused && c.want == denied {
 			continue
 		} else if ok {
 			err = fmt.Errorf("%w: %s", err, exit.Stderr)

@@ -206,8 +206,15 @@ func checkStoredTimers(t *testing.T, farm *dev) {
 // checkDeployingOverStored checks new code against the stored descriptions of types, and then returns to the stored executables.
 func checkDeployingOverStored(t *testing.T, farm *dev) {
 	farm.mustFail(t, "Note", "deployment", "rollback", "--to", "1", "acct-*")
-	source := strings.Replace(readText(t, farm.dir, "bank/bank.go"), "code = 2", "code = 3", 1)
-	farm.writeFile(t, "bank/bank.go", source, 0o644, 0)
+	// The archived source sends its messages with a function that this version lacks.
+	edit := strings.NewReplacer(
+		"code = 2", "code = 3",
+		`farm.SendWith(farm.Task{Namespace: farm.Namespace(), Call: "Account.Interest", Delay: delay, Unique: key}, farm.Needs{}, r)`,
+		`farm.To(farm.Namespace()).With(farm.Task{Delay: delay, Unique: key}).Send((*Account).Interest, r)`,
+		`farm.SendWith(farm.Task{Namespace: farm.Namespace(), Call: "Account.Hear", Queue: "later", After: []string{id}}, farm.Needs{}, id)`,
+		`farm.To(farm.Namespace()).With(farm.Task{Queue: "later", After: []string{id}}).Send((*Account).Hear, id)`,
+	)
+	farm.writeFile(t, "bank/bank.go", edit.Replace(readText(t, farm.dir, "bank/bank.go")))
 	// The command compiles, which can take longer than commandTimeout.
 	if out, err := farm.program(t, current, "deploy", "--ns", "acct-*", "./bank").CombinedOutput(); err != nil {
 		t.Fatalf("farm deploy: %v\n%s", err, out)

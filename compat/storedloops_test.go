@@ -251,10 +251,9 @@ func checkStoredPausedSteps(t *testing.T, farm *dev) {
 func checkStoredYields(t *testing.T, farm *dev) {
 	const count = 200
 	var inputs strings.Builder
-	folded := 0
+	folded := foldedSquares(count)
 	for n := 1; n <= count; n++ {
 		fmt.Fprintln(&inputs, n)
-		folded = (folded*31 + n*n) % 1000003
 	}
 	farm.mustRun(t, "queue", "resume", "slow")
 	for _, job := range []string{"whole", "part", "fresh"} {
@@ -276,7 +275,7 @@ func checkStoredYields(t *testing.T, farm *dev) {
 // stored executable.
 func checkDeployingOverClub(t *testing.T, farm *dev) {
 	edit := strings.NewReplacer("code = 1", "code = 2", "\tFounder\n", "\tSponsor\n\tFounder\n")
-	farm.writeFile(t, "club/club.go", edit.Replace(readText(t, farm.dir, "club/club.go")), 0o644, 0)
+	farm.writeFile(t, "club/club.go", edit.Replace(readText(t, farm.dir, "club/club.go")))
 	// The command compiles, which can take longer than commandTimeout.
 	deploy := farm.program(t, current, "deploy", "--ns", "m-*=Member", "./club")
 	deploy.Env = append(deploy.Env, "FARM_TOKEN_FILE=deploy.token")

@@ -197,7 +197,7 @@ func checkStoredPausedMessages(t *testing.T, farm *dev) {
 // checkDeployingOverShop checks new code against the stored service and its waiting reply.
 func checkDeployingOverShop(t *testing.T, farm *dev) {
 	deploy := func(source string, flags ...string) (string, error) {
-		farm.writeFile(t, "shop/shop.go", source, 0o644, 0)
+		farm.writeFile(t, "shop/shop.go", source)
 		// The command compiles, which can take longer than commandTimeout.
 		cmd := farm.program(t, current, slices.Concat(args{"deploy"}, flags, args{"./shop"})...)
 		cmd.Env = append(cmd.Env, "FARM_TOKEN_FILE=deploy.token")

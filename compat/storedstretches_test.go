@@ -24,7 +24,7 @@ const (
 // The current farm opens the data folders of release 0.10, and continues their loops, scripts,
 // steps and jobs.
 func TestStoredStretches(t *testing.T) {
-	farm := unpackStretches(t)
+	farm := unpackWithSecret(t, storedStretchesFolder)
 	for _, data := range []string{"n1", "paused", "resumed"} {
 		farm.mustRun(t, "verify", data)
 	}
@@ -43,7 +43,7 @@ func TestStoredStretches(t *testing.T) {
 
 // The current farm does the same with the backups of that release.
 func TestStoredStretchesInABackup(t *testing.T) {
-	farm := unpackStretches(t) // it has the secret and the backup of the paused farm
+	farm := unpackWithSecret(t, storedStretchesFolder) // it has the secret and the backup of the paused farm
 	backup, err := filepath.Abs(storedStretchesBackup)
 	if err != nil {
 		t.Fatal(err)
@@ -58,8 +58,9 @@ func TestStoredStretchesInABackup(t *testing.T) {
 	checkStoredLab(t, farm)
 }
 
-func unpackStretches(t *testing.T) *dev {
-	farm := unpackSecured(t, storedStretchesFolder, 15*time.Minute)
+// unpackWithSecret is like unpackSecured for an archive that has the secret beside its data folders.
+func unpackWithSecret(t *testing.T, archive string) *dev {
+	farm := unpackSecured(t, archive, 15*time.Minute)
 	farm.env = append(farm.env, "FARM_TOKEN_FILE=secret")
 	return farm
 }
@@ -123,7 +124,7 @@ func eachRound(format string, rounds int) (text string) {
 
 // hasSeries returns a step that checks the kept values of a stored loop after its six rounds.
 func hasSeries(id string) step {
-	return shows("values of all rounds", eachRound("%d:%d ", 6), "{{range .series}}{{.round}}:{{.value}} {{end}}", id)
+	return shows("values of all rounds", eachRound("%d:%d ", 6), seriesTemplate, id)
 }
 
 // checkStoredStretches checks the loops with --store-every that wait for no paused queue.
@@ -142,13 +143,19 @@ func checkStoredStretches(t *testing.T, farm *dev) {
 	checkLoopEnds(t, farm, "storing", "succeeded", 6)
 }
 
+// checkPrintedRounds checks what the first part of a stored loop has printed in each round.
+func checkPrintedRounds(t *testing.T, farm *dev, id string, rounds int) {
+	t.Helper()
+	const printed = "{{if not (or .stderr .note)}}{{.round}}:{{.text}}{{end}}"
+	got := strings.Fields(farm.mustRun(t, "logs", "-o", printed, id))
+	if want := eachRound(" %d:has %d", rounds); " "+strings.Join(got, " ") != want {
+		t.Errorf("the loop %s has printed %q, not %q", id, got, want)
+	}
+}
+
 // checkStoredJournals checks what loops have kept of their rounds, and then continues one.
 func checkStoredJournals(t *testing.T, farm *dev) {
-	const printed = "{{if not (or .stderr .note)}}{{.round}}:{{.text}}{{end}}"
-	got := strings.Fields(farm.mustRun(t, "logs", "-o", printed, "finished"))
-	if want := eachRound(" %d:has %d", 6); " "+strings.Join(got, " ") != want {
-		t.Errorf("the loop has printed %q, not %q", got, want)
-	}
+	checkPrintedRounds(t, farm, "finished", 6)
 	farm.mustMention(t, args{"logs", "-o", "{{.note}}", "dropped"}, "true")
 	farm.mustMention(t, args{"task", "show", "-o", "{{.warnings}}", "finished"}, "round 2, finished2", "too warm")
 	farm.follow(t, []step{
@@ -177,7 +184,7 @@ func (d *dev) addToken(t *testing.T, name, role, namespaces string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.writeFile(t, name+".token", string(token), 0o600, 0)
+	d.writeFile(t, name+".token", string(token))
 }
 
 // checkStoredValuesOfAToken reads a series without scopes with a token that has patterns.
@@ -213,7 +220,7 @@ func checkStoredScript(t *testing.T, farm *dev) {
 		group = "lab{0..1}"
 		code  = "var (sum, factor int; part []int); func add() { for _, n := range part { sum += n * factor } }"
 	)
-	farm.writeFile(t, "parts.json", "[1, 2, 3, 4]", 0o644, 0)
+	farm.writeFile(t, "parts.json", "[1, 2, 3, 4]")
 	farm.follow(t, []step{
 		prints("declarations", anything, "exec", "--id", "lab-code", group, code),
 		prints("first set", anything, "set", "--id", "lab-data", group, "sum", "100"),
@@ -306,14 +313,10 @@ func checkStoredParts(t *testing.T, farm *dev) {
 	if priorities == "" || strings.Trim(priorities, "0\n") != "" {
 		t.Errorf("the waiting parts must have the priority 0 of their batch, but have %q", priorities)
 	}
-	folded := 0
-	for n := 1; n <= squaredInputs; n++ {
-		folded = (folded*31 + n*n) % 1000003
-	}
 	farm.follow(t, []step{
 		prints("queue", anything, "queue", "resume", "parts"),
 		prints("job with waiting parts", anything, "job", "wait", "parts"),
-		prints("its fold", fmt.Sprint(folded), "get", "parts", "total"),
+		prints("its fold", fmt.Sprint(foldedSquares(squaredInputs)), "get", "parts", "total"),
 		prints("removal of a job", anything, "job", "remove", "sim"),
 		prints("subtask of another task", "11", "task", "wait", "sim.1/1"),
 	})

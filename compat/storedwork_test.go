@@ -43,6 +43,8 @@ var finishedWork = []step{
 
 // continuedWork runs what release 0.3 has left waiting.
 var continuedWork = []step{
+	{"cancellation of the waiting program", "", args{"job", "cancel", "prog-waits"}, anything},
+	{"its retry, which has no source", "", args{"job", "retry", "prog-waits"}, anything},
 	{"queue resumes", "", args{"queue", "resume", "later"}, ``},
 	{"fold of the waiting commands", "", args{"job", "wait", "cmd-waits"}, `200005`},
 	{"their results", "", args{"job", "results", "--out-dir", "cmd-waits", "cmd-waits"}, wordCounts},

@@ -113,24 +113,14 @@ func testCopies(u goUser) {
 		Mass  *float64
 		Marks map[string]int
 	}
-	const declare = "type particle struct{ Pos []float64; Mass *float64; Marks map[string]int }; var a, b, c []particle"
-	view, row := u.View("copies"), particle{[]float64{0}, new(0.0), map[string]int{}}
-	rows := []particle{row, row}
-	u.cell("copies", declare, "")
-	u.warns("each place gets its own copy", func() {
-		u.ok(tasks.Scatter(u.ctx, view, "a", rows))
-		u.ok(view.Push(u.ctx, "b", rows))
-	})
-	u.ok(u.Namespace("copies").Set(u.ctx, "c", rows))
-	u.cell("copies", `for _, ps := range [][]particle{a, b, c} { ps[0].Pos[0]++; *ps[0].Mass++; ps[0].Marks["x"]++ }; []particle{a[1], b[1], c[1]}`,
-		`[{"Pos":[0],"Mass":0,"Marks":{}},{"Pos":[0],"Mass":0,"Marks":{}},{"Pos":[0],"Mass":1,"Marks":{"x":1}}]`)
+	n, row := u.Namespace("copies"), particle{[]float64{0}, new(0.0), map[string]int{}}
+	u.cell("copies", "type particle struct{ Pos []float64; Mass *float64; Marks map[string]int }; var ps []particle", "")
+	u.ok(n.Set(u.ctx, "ps", []particle{row, row}))
+	u.cell("copies", `ps[0].Pos[0]++; *ps[0].Mass++; ps[0].Marks["x"]++; ps[1]`, `{"Pos":[0],"Mass":1,"Marks":{"x":1}}`)
 
-	series := []int{1, 2, 3}
-	u.cell("copies", "var windows [][]int; twice := make([][]int, 2); twice[0] = []int{1}; twice[1] = twice[0]", "")
-	u.ok(tasks.Scatter(u.ctx, view, "windows", [][]int{series[:2], series[1:]}))
-	u.cell("copies", "windows[0][1] = 0; windows", "[[1,0],[2,3]]")
+	u.cell("copies", "twice := make([][]int, 2); twice[0] = []int{1}; twice[1] = twice[0]", "")
 	var twice [][]int
-	u.ok(u.Namespace("copies").Get(u.ctx, "twice", &twice))
+	u.ok(n.Get(u.ctx, "twice", &twice))
 	u.equal(&twice[0][0] == &twice[1][0], false)
 
 	type node struct {
@@ -141,23 +131,23 @@ func testCopies(u goUser) {
 	ring, tree, leaf := &node{}, &node{}, &node{}
 	ring.Next, tree.Kids, leaf.parent = ring, []*node{leaf, leaf}, tree
 	u.cell("copies", "type node struct{ Kids []*node; Next, parent *node }; var ring, tree *node", "")
-	u.ok(view.Push(u.ctx, "ring", ring))
-	u.ok(view.Push(u.ctx, "tree", tree))
-	u.cell("copies", "[]bool{ring.Next == ring, tree.Kids[0] == tree.Kids[1], tree.Kids[1].parent == tree}", "[true,false,true]")
+	u.ok(n.Set(u.ctx, "ring", ring))
+	u.ok(n.Set(u.ctx, "tree", tree))
+	u.cell("copies", "[]bool{ring.Next == ring, tree.Kids[0] == tree.Kids[1], tree.Kids[1].parent == tree}", "[true,true,true]")
 
 	// Copies of these values would exceed the limits of a variable.
 	tables := slices.Repeat([][]float64{make([]float64, 100_000)}, 1000)
 	u.cell("copies", "var tables [][]float64", "")
-	u.warns("too much memory for copies", func() { u.ok(view.Push(u.ctx, "tables", tables)) })
-	u.ok(u.Namespace("copies").Set(u.ctx, "fresh", tables))
+	u.warns("too much memory for copies", func() { u.ok(n.Set(u.ctx, "tables", tables)) })
+	u.ok(n.Set(u.ctx, "fresh", tables))
 	u.cell("copies", "len(tables) + len(fresh)", "2000")
 	var back [][]float64
-	u.ok(u.Namespace("copies").Get(u.ctx, "tables", &back))
+	u.ok(n.Get(u.ctx, "tables", &back))
 	u.equal(len(back[999]), 100_000)
 	for range 100 {
 		leaf = &node{Kids: []*node{leaf, leaf}}
 	}
-	u.ok(view.Push(u.ctx, "tree", leaf))
+	u.ok(n.Set(u.ctx, "tree", leaf))
 	u.cell("copies", "tree.Kids[0] == tree.Kids[1]", "true")
 }
 
@@ -177,7 +167,7 @@ func testFurtherFields(u goUser) {
 		note string
 	}
 	text := logged(func() {
-		u.ok(u.View("further").Push(u.ctx, "settings", pushed{1, "secret"}))
+		u.ok(n.Set(u.ctx, "settings", pushed{1, "secret"}))
 		u.ok(n.Set(u.ctx, "settings", pushed{2, "secret"}))
 		u.ok(u.Update(u.ctx, func(tx *tasks.Tx) error { return tx.Namespace("further").Set("settings", committed{3, "secret"}) }))
 		u.ok(n.Set(u.ctx, "counts", noted{4, "secret"}))

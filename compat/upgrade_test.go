@@ -1,145 +1,55 @@
 package compat
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"farm/internal/dev/released"
-	"farm/internal/work/feature"
 	"farm/scheduler"
-	"farm/tasks"
 	"farm/tasks/taskstest/conform"
 )
 
-// needUpgrade and needLeader name tests of package conform for features that a release does not
-// have. The first ones fail while any node runs the release, the second ones while the leader does.
-var (
-	needUpgrade = map[released.Release][]string{
-		released.Level1: {"key of another input", "earlier attempts", "thousand watches", "checkpoint", "checkpoint limits", "inspected and removed job"},
-		released.Level2: {"checkpoint", "checkpoint limits", "inspected and removed job"},
-		released.Level3: {"inspected and removed job"},
-	}
-	// A leader before 0.3 can declare a worker lost between its registration and its session. The
-	// worker then returns, but a drain in the meantime does not find it.
-	needLeader = map[released.Release][]string{
-		released.Level1: {"content", "states", "any bytes", "context", "last failure", "deadline exceeded", "drained worker"},
-		released.Level2: {"drained worker"},
-	}
-)
-
-// Both versions use the same namespace, and a task that waits during the upgrade continues afterwards.
-func TestUpgradeKeepsWork(t *testing.T) {
-	t.Parallel()
-	m := startMixed(t, released.Level2)
-	m.lead(oldNode)
-	m.on(newNode, func() { m.expect("shop", "stock := 1; stock", "1") })
-	m.on(oldNode, func() { m.expect("shop", "stock++; stock", "2") })
-	order, err := m.Submit(m.ctx, tasks.Task{Namespace: "shop", Source: `import "farm"; farm.Wait(stock >= 5); stock -= 5`})
-	m.must(err)
-	for _, leader := range []int{newNode, oldNode} {
-		m.lead(leader)
-		m.checkNoCheckpoints()
-		m.checkNoResources()
-		m.checkNoLossLimits()
-		m.checkNoJobLimits()
-		m.checkNoNewOutputs()
-		m.checkUsage(false)
-		m.checkDuplicateSubtasks(false)
-	}
-
-	m.upgradeAll()
-	m.checkCheckpoints()
-	m.checkResources()
-	m.checkJobLimits()
-	m.checkUsage(true)
-	m.checkDuplicateSubtasks(true)
-	m.expect("shop", "stock += 4; stock", "6")
-	_, err = order.Wait(m.ctx)
-	m.must(err)
-	m.expect("shop", "stock", "1")
-	m.compare()
-	m.replay()
-}
-
-// Nodes of a release and of this version compute the same state from the same log,
-// whichever node is the leader. A farm can be upgraded node by node while it works, and a node can go back
-// until the level rises. The farm can be secured as soon as all its nodes support that.
+// Three nodes of the last release are upgraded one by one, while its client and its worker keep
+// working. Both versions compute the same state from the same log, whichever leads, and a node can
+// go back until the last upgrade raises the feature level.
 //
-// This test fails if this version schedules differently from the release. Such a change
-// must take effect only when all nodes support it.
-func TestMixedVersions(t *testing.T) {
-	upgradeUnderLoad(t, released.Last)
-}
-
-func TestMixedVersionsOfOlderReleases(t *testing.T) {
-	for _, r := range olderReleases {
-		t.Run(r.Version, func(t *testing.T) { upgradeUnderLoad(t, r) })
-	}
-}
-
-func upgradeUnderLoad(t *testing.T, r released.Release) {
-	m := startMixed(t, r)
-	// A leader of 0.1 forgets to stop a task that is cancelled while its worker connects. So the
-	// load begins when that leader has all workers.
-	m.lead(oldNode)
-	m.awaitWorkers()
+// This test fails if this version schedules differently from the release. Such a rule must wait for
+// the open level, and its work belongs in worksOfTheOpenLevel.
+func TestRollingUpgrade(t *testing.T) {
+	needConfinement(t)
+	m := startMixed(t)
+	before, after := side{"old", m.old}, side{"new", current}
+	m.join(before)
+	m.join(after)
 	load := startLoad(m)
 
-	for _, phase := range []struct {
-		leader int
-		except []string
-	}{{oldNode, slices.Concat(needLeader[r], needUpgrade[r])}, {newNode, needUpgrade[r]}} {
-		m.lead(phase.leader)
-		m.note("%s leads", m.describe(phase.leader))
-		m.checkBackup(phase.leader + 1)
-		load.wholeWave()
-		load.hold() // further waves would only repeat that one
-		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
-		load.resume()
-		if r.Level < scheduler.WorkerMachines {
-			m.checkNoMachines()
-		}
-		if r.Level < scheduler.Transactions {
-			m.checkNoTransactions(phase.leader == oldNode)
-		} else {
-			m.checkTransactions()
-		}
-		if !feature.StoreEvery.In(uint64(r.Level)) {
-			m.checkNoStoreEvery()
-		}
-		load.compare()
-	}
-	m.passDays(load)
-	load.nextWave()
-	load.compare()
+	m.upgrade(newNode)
+	m.lead(oldNode)
+	load.advance()
+	m.checkWork("first", after, before)
+	m.runChangedWork("first", beforeTheUpgrade)
+	m.checkLevelHeld()
 
 	m.checkReturn(load)
 
-	for i := range newNode {
-		m.checkLevelHeld()
-		if r.Level < scheduler.Security {
-			m.checkStaysOpen()
-		}
-		m.upgrade(i)
-		m.note("%s is upgraded", m.nodes.Nodes()[i].ID)
-		load.nextWave()
-		load.compare()
-	}
+	const middleNode = 1
+	m.upgrade(middleNode)
+	m.lead(newNode)
+	load.advance()
+	m.checkWork("second", before, after)
+	m.runChangedWork("second", beforeTheUpgrade)
+	m.checkLevelHeld()
+
+	m.beginChangedWork("open")
+	m.upgrade(oldNode)
 	m.awaitNewestLevel()
-	if r.Level < scheduler.NewestLevel {
-		load.compare() // so each node has applied the new level
-		m.checkNoReturn()
-	}
-	m.checkTransactions()
-	m.checkStoreEvery()
-	load.nextWave()
-	m.secure()
-	load.nextWave()
-	load.compare()
+	load.advance()
+	m.finishChangedWork("open", acrossTheUpgrade)
+	m.runChangedWork("last", afterTheUpgrade)
+	m.checkWork("last", before, before)
+	m.checkNoReturn()
 
 	load.finish()
-	load.compare()
 	m.replay()
 }
 
@@ -148,10 +58,9 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 func (m *mixed) checkReturn(load *load) {
 	m.t.Helper()
 	m.must(m.nodes.Kill(newNode))
-	m.change(newNode, m.old, m.release.Version)
+	m.change(newNode, m.old, released.Last.Version)
 	m.note("%s has gone back", m.describe(newNode))
-	load.nextWave()
-	load.compare()
+	load.advance()
 	m.upgrade(newNode)
 }
 
@@ -165,4 +74,9 @@ func (m *mixed) checkNoReturn() {
 		m.t.Fatalf("the release with the data of level %d: %v\n%s", scheduler.NewestLevel, err, out)
 	}
 	m.must(m.nodes.Restart(m.ctx, oldNode))
+}
+
+// The library of this version, with its handlers, works with a node that is not upgraded yet.
+func TestLibraryOnANodeOfTheRelease(t *testing.T) {
+	conform.Run(t, startNodeOf(t, releaseBinary(t), t.TempDir(), nil, "--data", "data", "--slots", "4").addrs)
 }

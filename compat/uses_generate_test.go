@@ -167,19 +167,18 @@ func (*Relay) Send$T(to, call string, second bool, padding int) string { return 
 func (*Relay) Read$T(id string, exact bool) (string, error) {
 	var v []$T
 	read := farm.Result
-	if exact { read = exactResult }
+	if exact { read = farm.ExactResult }
 	err := read(id, &v)
 	return show$T(v), err
 }
 `
 
 // sourceOfUses returns the trials as a file of the program in testdata/uses, and as the package with its methods.
-// exactResult names the function of package farm that reads a result most exactly.
-func sourceOfUses(trials []useTrial, exactResult string) (cases, model string) {
+func sourceOfUses(trials []useTrial) (cases, model string) {
 	imports, uses, _ := strings.Cut(traitImports, "\n")
 	head := imports + "\n" + roadImports + uses
 	cases = "package main\n" + head
-	model = "package model\nimport \"farm\"\n" + head + "type Relay struct{}\nvar exactResult = farm." + exactResult + "\n"
+	model = "package model\nimport \"farm\"\n" + head + "type Relay struct{}\n"
 	for _, t := range trials {
 		const call = "func init() { addUses(%q, &trial{name: %q, source: %q, padding: %d}, make%[2]s, show%[2]s) }\n"
 		cases += t.source + fmt.Sprintf(call, t.about, t.name, head+t.source, t.padding)

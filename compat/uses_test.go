@@ -34,8 +34,8 @@ func TestGeneratedUses(t *testing.T) {
 		furtherTrials: seeds.Count(gateUses.furtherTrials, len(paddings)),
 		chains:        seeds.Count(gateUses.chains, 300),
 	}
-	uses := writeUses(t, plan, released.Last)
-	open, unused := withoutMatches(differences(uses.runRelease(t, released.Last), uses.runCurrent(t)), corrected)
+	uses := writeUses(t, plan)
+	open, unused := withoutMatches(differences(uses.runRelease(t), uses.runCurrent(t)), corrected)
 	if len(open) > 0 {
 		shown := open[:min(len(open), maxShownDifferences)]
 		t.Errorf("%d uses differ between release %s (-) and this version (+):\n%s", len(open), released.Last.Version, strings.Join(shown, "\n"))
@@ -43,30 +43,6 @@ func TestGeneratedUses(t *testing.T) {
 	// Only a whole run with the usual seed is sure to contain the use for which an entry was written.
 	if len(unused) > 0 && plan.seed == gateUses.seed && !testing.Short() {
 		t.Errorf("remove these entries of the list corrected, which match no difference: %q", unused)
-	}
-}
-
-// The uses of the gate show each of these breaks between releases 0.6 and 0.7.
-func TestGeneratedUsesFindKnownBreaks(t *testing.T) {
-	known := map[string]string{
-		`^nil-interface\+binary .* by method-message\n.*\n\+ \d`:   "a message loses the fields that MarshalBinary lacks",
-		`^text-enum .* by ScatterJSON into method.*\n.*\n\+ refus`: "JSON cannot set a string with MarshalText",
-		`value 2 by narrow-result\n.*\n\+ refused: .*nothing of`:   "a result is refused if the only field of its caller is omitted",
-		`^not-stored .* by method-argument\n.*\n\+ \d`:             `an argument loses a field with the tag farm:"-"`,
-		`^shared-slice .* by Set into vm, read by cell\n.*\n\+ \d`: "Set copies slices that overlap",
-
-		`^chain .*\n- .*\(no delay, key of its parent for a period[^)]*\): no task\n\+ .*succeeded`: "a key passes on within its period",
-	}
-	uses := writeUses(t, gateUses, released.Level6)
-	found := differences(uses.runRelease(t, released.Level6), uses.runRelease(t, released.Level7))
-	t.Logf("%d uses differ", len(found))
-	for pattern, what := range known {
-		i := slices.IndexFunc(found, regexp.MustCompile(pattern).MatchString)
-		if i < 0 {
-			t.Errorf("no use shows that %s", what)
-			continue
-		}
-		t.Logf("%s:\n%s", what, found[i])
 	}
 }
 
@@ -122,33 +98,29 @@ type usePlan struct {
 // usesProgram is the source of the program in testdata/uses, with the trials of a plan.
 type usesProgram struct {
 	usePlan
-	files      []string // of the client, in one folder
-	model      string   // folder with the package of its methods
-	movesClock bool     // release 0.6 cannot shift the clock that measures delays
+	files []string // of the client, in one folder
+	model string   // folder with the package of its methods
 }
 
-// writeUses writes a program that a release and all later versions compile. With the flag -artifacts, go test keeps it.
-func writeUses(t *testing.T, plan usePlan, oldest released.Release) usesProgram {
+// writeUses writes a program that the last release and this version compile. With the flag
+// -artifacts, go test keeps it.
+func writeUses(t *testing.T, plan usePlan) usesProgram {
 	needConfinement(t)
-	exactResult := "ExactResult"
-	if oldest == released.Level6 {
-		exactResult = "Result"
-	}
-	cases, model := sourceOfUses(generateUses(plan.seed, plan.furtherTrials), exactResult)
+	cases, model := sourceOfUses(generateUses(plan.seed, plan.furtherTrials))
 	client := map[string]string{"cases.go": cases}
 	for _, name := range []string{"roads/roads.go", "roads/declared.go", "uses/uses.go", "uses/values.go", "uses/chains.go"} {
 		client[filepath.Base(name)] = readText(t, "testdata", name)
 	}
-	p := usesProgram{usePlan: plan, model: filepath.Join(t.ArtifactDir(), "model"), movesClock: oldest != released.Level6}
+	p := usesProgram{usePlan: plan, model: filepath.Join(t.ArtifactDir(), "model")}
 	p.files = writeFolder(t, filepath.Join(t.ArtifactDir(), "client"), client)
 	writeFolder(t, p.model, map[string]string{"model.go": model, "go.mod": "module model\n\ngo 1.26\n"})
 	return p
 }
 
-func (p usesProgram) runRelease(t *testing.T, r released.Release) outcomes {
+func (p usesProgram) runRelease(t *testing.T) outcomes {
 	program := filepath.Join(t.TempDir(), "uses")
-	needHistory(t, r.BuildProgram(t.Context(), filepath.Dir(p.files[0]), program))
-	return p.run(t, r.Version, releaseBinary(t, r), program)
+	needHistory(t, released.Last.BuildProgram(t.Context(), filepath.Dir(p.files[0]), program))
+	return p.run(t, released.Last.Version, releaseBinary(t), program)
 }
 
 func (p usesProgram) runCurrent(t *testing.T) outcomes {
@@ -157,14 +129,10 @@ func (p usesProgram) runCurrent(t *testing.T) outcomes {
 
 // run runs the compiled program with a new node.
 func (p usesProgram) run(t *testing.T, version, binary, program string) (all outcomes) {
-	var env []string
-	if p.movesClock {
-		env = append(env, clock.Variable+"="+clockAt(t, time.Now()))
-	}
-	node := args{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off", "--data", "data", "--slots", "2"}
+	env := []string{clock.Variable + "=" + clockAt(t, time.Now())}
 	file := filepath.Join(t.ArtifactDir(), version+".json")
 	hasRun := t.Run(version, func(t *testing.T) {
-		farm := start(t, binary, t.TempDir(), env, nodeReadyLine, append(node, "--allow", "programs", "--work-dir", t.TempDir()))
+		farm := startNodeOf(t, binary, t.TempDir(), env, "--data", "data", "--slots", "2", "--allow", "programs", "--work-dir", t.TempDir())
 		flags := args{"-seed", fmt.Sprint(p.seed), "-chains", fmt.Sprint(p.chains), "-model", p.model, "-out", file}
 		out, err := farm.program(t, program, flags...).CombinedOutput()
 		t.Logf("%s", out)

@@ -9,19 +9,18 @@ import (
 
 const acceptedFile = "testdata/accepted.txt"
 
-// reason is one of the two reasons for which this version may differ from a release.
+// reason is one of the two reasons for which this version may differ from the release.
 type reason string
 
 const (
-	wasWrong reason = "the release was wrong"
-	disagree reason = "two releases disagree"
+	wasWrong  reason = "the release was wrong"
+	announced reason = "the changelog announces it"
 )
 
-// acceptance is an entry of the list: one difference from one release.
+// acceptance is an entry of the list: one difference from the release.
 type acceptance struct {
 	difference
 	release, caseName string
-	reason            reason
 	line              int
 }
 
@@ -32,33 +31,31 @@ func (a *acceptance) version() string { return strings.TrimSuffix(a.release, nod
 func parseAccepted(text string) ([]acceptance, error) {
 	var all []acceptance
 	var why reason
-	var current []acceptance // the entry that is being read, for each of its releases
+	var current *acceptance // the entry that is being read
 	for i, line := range strings.Split(text+"\n", "\n") {
 		mark, rest, _ := strings.Cut(line, " ")
 		if slices.Contains([]string{"$", "-", "+", "="}, mark) && current != nil {
-			for j := range current {
-				current[j].extend(mark, rest)
-			}
+			current.extend(mark, rest)
 			continue
 		}
-		if len(current) > 0 && current[0].lines == "" {
-			return nil, fmt.Errorf("%s:%d: the entry does not say what differs", acceptedFile, current[0].line)
+		if current != nil {
+			if current.lines == "" {
+				return nil, fmt.Errorf("%s:%d: the entry does not say what differs", acceptedFile, current.line)
+			}
+			all, current = append(all, *current), nil
 		}
-		all, current = append(all, current...), nil
 		label, sentence, _ := strings.Cut(line, ": ")
 		switch {
 		case line == "":
 			why = ""
 		case mark == "#":
-		case slices.Contains([]reason{wasWrong, disagree}, reason(label)) && strings.HasSuffix(sentence, "."):
+		case slices.Contains([]reason{wasWrong, announced}, reason(label)) && strings.HasSuffix(sentence, "."):
 			why = reason(label)
 		case mark == "@" && why != "":
-			releases, name, _ := strings.Cut(rest, " ")
-			for release := range strings.SplitSeq(releases, ",") {
-				current = append(current, acceptance{release: release, caseName: name, reason: why, line: i + 1})
-			}
+			release, name, _ := strings.Cut(rest, " ")
+			current = &acceptance{release: release, caseName: name, line: i + 1}
 		default:
-			return nil, fmt.Errorf("%s:%d: a paragraph must begin with %q or %q, a colon and a sentence", acceptedFile, i+1, wasWrong, disagree)
+			return nil, fmt.Errorf("%s:%d: a paragraph must begin with %q or %q, a colon and a sentence", acceptedFile, i+1, wasWrong, announced)
 		}
 	}
 	return all, nil
@@ -72,9 +69,9 @@ func (a *acceptance) extend(mark, rest string) {
 	a.lines = strings.TrimPrefix(a.lines+"\n"+mark+" "+rest, "\n")
 }
 
-// verdict returns the complaints about a case. found has its differences from each release. disputed
-// reports whether another release differs from the release of an entry in its step.
-func verdict(name string, found map[string][]difference, accepted []acceptance, disputed func(acceptance) bool) []string {
+// verdict returns the complaints about a case. found has its differences, by the name
+// that an entry gives the release.
+func verdict(name string, found map[string][]difference, accepted []acceptance) []string {
 	var complaints []string
 	open := map[string][]difference{}
 	for release, differences := range found {
@@ -90,9 +87,6 @@ func verdict(name string, found map[string][]difference, accepted []acceptance, 
 			continue
 		}
 		open[entry.release] = slices.Delete(open[entry.release], i, i+1)
-		if entry.reason == disagree && !disputed(entry) {
-			complaints = append(complaints, fmt.Sprintf("%s:%d: all releases agree with %s", acceptedFile, entry.line, entry.release))
-		}
 	}
 	for _, release := range slices.Sorted(maps.Keys(open)) {
 		for _, d := range open[release] {

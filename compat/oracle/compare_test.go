@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// difference is what a step does otherwise than in a release.
+// difference is what a step does otherwise than in the release.
 type difference struct {
 	step     string
 	lines    string // "- " marks what the release does, "+ " what the other version does, and "= " the round
@@ -22,15 +22,6 @@ func (d difference) equals(other difference) bool {
 // step may do what the release does, or what this version does on its own nodes.
 func without(found, known []difference) []difference {
 	return slices.DeleteFunc(found, func(d difference) bool { return slices.ContainsFunc(known, d.equals) })
-}
-
-// overlaps reports whether the difference is in a step. The step of a flag names the flag and some of its commands.
-func (d difference) overlaps(step string) bool {
-	flag, _, isFlag := strings.Cut(step, " of ")
-	if isFlag && strings.HasPrefix(flag, "-") {
-		return strings.HasPrefix(d.step, flag+" of ")
-	}
-	return d.step == step
 }
 
 // compareRecords returns the differences between two runs of a script.

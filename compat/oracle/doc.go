@@ -1,5 +1,5 @@
-// Package oracle tests that this version of farm does what the releases did. It runs the same shell
-// scripts with a release and with this version, twice in the same folder, and compares the exit code, the
+// Package oracle tests that this version of farm does what the last release did. It runs the same shell
+// scripts with that release and with this version, twice in the same folder, and compares the exit code, the
 // standard output and the changed files of each command. A third run gives the command of this
 // version a farm of the release, and each step must then do what it did in one of the other runs. The
 // package also compares the names, the type and the default of each flag.
@@ -20,6 +20,6 @@
 //
 // No case runs again after a difference, so a script must wait for each event that its output shows.
 //
-// The line of a new release in farm/internal/dev/released adds it to the comparison. If a new example
-// in its help names a file or an object, testdata/help.sh must create that.
+// The release is released.Last of farm/internal/dev/released. If a new example in the help of a new
+// release names a file or an object, testdata/help.sh must create that.
 package oracle

@@ -20,11 +20,7 @@ const servicePort = "127.0.0.1:8080"
 // webOfPages matches the address at which the pages expect the HTTP port of "farm dev".
 var webOfPages = regexp.MustCompile(`127\.0\.0\.1:750\d`)
 
-// missingWaits completes a page of release 0.8 that reads an object while a message to it can be due.
-var missingWaits = strings.NewReplacer("\nfarm get order-17 Status", "\neventually settled\nfarm get order-17 Status")
-
-// pageOfFaults kills nodes at random moments, so its output depends on timing. The program brewery
-// of package compat uses the same functions.
+// pageOfFaults kills nodes at random moments, so its output depends on timing.
 const pageOfFaults = "docs/faults.md"
 
 // manualScripts returns a case for each page of a release that shows commands with their output, and for
@@ -63,8 +59,7 @@ func pageScript(t *testing.T, text string) script {
 		case isFile:
 			s.addFile(name, block[2])
 		case block[1] == "sh":
-			code := webOfPages.ReplaceAllLiteralString(block[2], "$WEB")
-			check(t, s.add(missingWaits.Replace(code)))
+			check(t, s.add(webOfPages.ReplaceAllLiteralString(block[2], "$WEB")))
 		}
 	}
 	if s.mentions("kill -9") { // the farm must survive the loss of a node

@@ -4,10 +4,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/released"
 )
 
 func TestScriptHasAStepForEachStatement(t *testing.T) {
-	s, err := parseCase("#: since 0.4\n# Comment\ncat >a <<'END'\n# text\nEND\nfalse # exits 1 2\n# Comment\necho 'a\nb'; echo c\nls\nls\n")
+	s, err := parseCase("#: root\n# Comment\ncat >a <<'END'\n# text\nEND\nfalse # exits 1 2\n# Comment\necho 'a\nb'; echo c\nls\nls\n")
 	check(t, err)
 	want := []step{
 		{"cat >a <<'END'", "cat >a <<'END'\n# text\nEND", []int{0}},
@@ -16,7 +18,7 @@ func TestScriptHasAStepForEachStatement(t *testing.T) {
 		{"ls", "ls", []int{0}},
 		{"ls (2)", "ls", []int{0}},
 	}
-	if encode(s.Steps) != encode(want) || s.Since != 4 {
+	if encode(s.Steps) != encode(want) || !s.Root {
 		t.Errorf("got %+v", s)
 	}
 }
@@ -147,23 +149,20 @@ func TestOldNodesAllowTheOutcomesOfBothVersions(t *testing.T) {
 }
 
 func TestEntryAcceptsOnlyItsDifference(t *testing.T) {
-	accepted, err := parseAccepted("two releases disagree: One counts.\n@ old case\n$ count\n- 1\n+ 2\n")
+	accepted, err := parseAccepted("the changelog announces it: It counts from two.\n@ old case\n$ count\n- 1\n+ 2\n")
 	check(t, err)
 	pinned := difference{step: "count", lines: "- 1\n+ 2"}
 	for name, c := range map[string]struct {
 		found      map[string][]difference
-		disputed   bool
 		complaints int
 	}{
-		"the same":           {map[string][]difference{"old": {pinned}}, true, 0},
-		"releases agree":     {map[string][]difference{"old": {pinned}}, false, 1},
-		"stale":              {nil, true, 1},
-		"another value":      {map[string][]difference{"old": {{step: "count", lines: "- 1\n+ 3"}}}, true, 2},
-		"another step":       {map[string][]difference{"old": {pinned, {step: "sum", lines: pinned.lines}}}, true, 1},
-		"on old nodes":       {map[string][]difference{"old": {pinned}, "old" + nodesSuffix: {pinned}}, true, 1},
-		"in another release": {map[string][]difference{"old": {pinned}, "new": {pinned}}, true, 1},
+		"the same":      {map[string][]difference{"old": {pinned}}, 0},
+		"stale":         {nil, 1},
+		"another value": {map[string][]difference{"old": {{step: "count", lines: "- 1\n+ 3"}}}, 2},
+		"another step":  {map[string][]difference{"old": {pinned, {step: "sum", lines: pinned.lines}}}, 1},
+		"on old nodes":  {map[string][]difference{"old": {pinned}, "old" + nodesSuffix: {pinned}}, 1},
 	} {
-		got := verdict("case", c.found, accepted, func(acceptance) bool { return c.disputed })
+		got := verdict("case", c.found, accepted)
 		if len(got) != c.complaints {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -191,8 +190,8 @@ func TestFilesOfTheComparisonAreValid(t *testing.T) {
 	check(t, err)
 	corpus := corpusScripts(t)
 	for _, entry := range accepted {
-		if _, err := findRelease(entry.version()); err != nil {
-			t.Errorf("%s:%d: %v", acceptedFile, entry.line, err)
+		if entry.version() != released.Last.Version {
+			t.Errorf("%s:%d: remove this entry, which is not about release %s", acceptedFile, entry.line, released.Last.Version)
 		}
 		named := func(st step) bool { return st.Name == entry.step }
 		if strings.HasPrefix(entry.caseName, "corpus/") && !slices.ContainsFunc(corpus[entry.caseName].Steps, named) {

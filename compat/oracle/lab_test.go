@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -17,23 +18,15 @@ import (
 	"farm/localfarm"
 )
 
-// firstLevel is the level of the first release that runs commands and programs, and whose pages mark their examples.
-const firstLevel = 3
-
-// firstLevelOfNodes is the level of the first release whose nodes also serve the command of this version.
-const firstLevelOfNodes = 9
-
 // firstPortOfFarms is the address that "farm dev" prefers.
 const firstPortOfFarms = "127.0.0.1:7400"
 
 // version is a farm command with the source of its library.
 type version struct {
 	name   string
-	level  int        // only of a release
-	peers  []*version // the other releases
-	binary string     // is called farm, and is alone in its folder
-	nodes  string     // the binary that runs the farm of a script
-	digest string     // of both binaries
+	binary string // is called farm, and is alone in its folder
+	nodes  string // the binary that runs the farm of a script
+	digest string // of both binaries
 	source string
 }
 
@@ -51,11 +44,11 @@ func (v *version) onNodesOf(release *version) *version {
 
 // lab has what all cases share.
 type lab struct {
-	dir      string // other users can enter it
-	tools    string // folder with commands for the scripts
-	env      []string
-	releases []*version
-	current  *version
+	dir     string // other users can enter it
+	tools   string // folder with commands for the scripts
+	env     []string
+	release *version
+	current *version
 }
 
 // standInSSH takes the place of ssh. It runs the command on this machine, whichever host a script names.
@@ -85,33 +78,16 @@ func newLab(t *testing.T) *lab {
 	check(t, err)
 	check(t, os.Symlink(self, filepath.Join(l.tools, notebookCommand)))
 
-	for _, r := range released.All {
-		if r.Level < firstLevel || !isChosen(r.Version) {
-			continue
-		}
-		binary, err := r.Binary(t.Context())
-		check(t, err)
-		release := l.install(t, r.Version, binary, filepath.Join(dir, "source-"+r.Version))
-		release.level = r.Level
-		check(t, r.Export(t.Context(), release.source))
-		for _, earlier := range l.releases {
-			earlier.peers = append(earlier.peers, release)
-			release.peers = append(release.peers, earlier)
-		}
-		l.releases = append(l.releases, release)
-	}
-	if len(l.releases) == 0 {
-		t.Fatalf("the comparison has no release %q", *onlyRelease)
-	}
+	binary, err := released.Last.Binary(t.Context())
+	check(t, err)
+	l.release = l.install(t, released.Last.Version, binary, filepath.Join(dir, "source"))
+	check(t, released.Last.Export(t.Context(), l.release.source))
 	l.current = l.candidate(t)
 	return l
 }
 
 // candidate returns this version, or the one that the flag -farm names.
 func (l *lab) candidate(t *testing.T) *version {
-	if i := slices.IndexFunc(l.releases, func(v *version) bool { return v.name == *substitute }); i >= 0 {
-		return l.releases[i]
-	}
 	checkout, err := filepath.Abs("../..")
 	check(t, err)
 	binary := *substitute
@@ -126,7 +102,7 @@ func (l *lab) candidate(t *testing.T) *version {
 func (l *lab) install(t *testing.T, name, binary, source string) *version {
 	content := readFile(t, binary)
 	v := &version{name: name, source: source, digest: digest(content)}
-	v.binary = filepath.Join(l.dir, fmt.Sprint("bin", len(l.releases)), "farm")
+	v.binary = filepath.Join(l.dir, "bin-"+strings.ReplaceAll(name, " ", "-"), "farm")
 	v.nodes = v.binary
 	writeFile(t, v.binary, content, 0o755)
 	return v

@@ -35,18 +35,18 @@ type record struct {
 }
 
 // recordsOf returns the records of all rounds of a script, from the folder of -records or from a new run.
-func (l *lab) recordsOf(t *testing.T, s script, v, release *version) []record {
+func (l *lab) recordsOf(t *testing.T, s script, v *version) []record {
 	if *recordsDir == "" {
-		return l.run(t, s, v, release)
+		return l.run(t, s, v)
 	}
 	functions := readFile(t, "testdata/functions.sh") + readFile(t, "testdata/help.sh")
-	file := filepath.Join(*recordsDir, digest(s.key(v, release)+functions)+".json")
+	file := filepath.Join(*recordsDir, digest(s.key(v, l.release)+functions)+".json")
 	var records []record
 	if content, err := os.ReadFile(file); err == nil {
 		check(t, json.Unmarshal(content, &records))
 		return records
 	}
-	records = l.run(t, s, v, release)
+	records = l.run(t, s, v)
 	content, err := json.MarshalIndent(records, "", " ")
 	check(t, err)
 	writeFile(t, file, string(content), 0o644)
@@ -66,7 +66,7 @@ type session struct {
 }
 
 // run runs all rounds of a script with the version v. The script finds the farm command of the release in $RELEASE.
-func (l *lab) run(t *testing.T, s script, v, release *version) []record {
+func (l *lab) run(t *testing.T, s script, v *version) []record {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	root, err := os.MkdirTemp(l.dir, "")
@@ -88,7 +88,7 @@ func (l *lab) run(t *testing.T, s script, v, release *version) []record {
 	n := &session{t: t, version: v, root: root, project: filepath.Join(root, "project"), service: service[0]}
 	n.places = strings.NewReplacer(root, "$ROOT", bin, "$BIN", v.source, "$FARM_SRC")
 	n.env = append(slices.Clone(l.env), "HOME="+root+"/home", "TMPDIR="+root+"/tmp", "PATH="+bin+":"+l.tools+":"+os.Getenv("PATH"),
-		"ROOT="+root, "PROJECT="+n.project, "TESTDATA="+testdata, "FARM_SRC="+v.source, "RELEASE="+release.binary)
+		"ROOT="+root, "PROJECT="+n.project, "TESTDATA="+testdata, "FARM_SRC="+v.source, "RELEASE="+l.release.binary)
 	defer func() { t.Logf("%s has used %s of processor time", v.name, n.used.Round(time.Millisecond)) }()
 	if !s.NoFarm {
 		defer n.startFarm(ctx, s.Farm)()

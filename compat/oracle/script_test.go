@@ -11,8 +11,6 @@ import (
 	"testing"
 
 	"mvdan.cc/sh/v3/syntax"
-
-	"farm/internal/dev/released"
 )
 
 // script is the shell code of a case.
@@ -22,18 +20,17 @@ type script struct {
 	NoFarm bool     // the script starts its farm itself, or lets its commands do that
 	Root   bool     // only root can run it
 	Page   bool     // it comes from a page, whose reader does not see a failure at the beginning of a pipeline
-	Since  int      // level of the first release that can run it
 }
 
 // step is one statement of a script. Its name is its first line, and is unique in the script.
 type step struct {
 	Name, Code string
-	Exits      []int // the exit codes that a release may have in the first round
+	Exits      []int // the exit codes that the release may have in the first round
 }
 
 var exitsComment = regexp.MustCompile(`^(.*) # exits((?: \d+)+)$`)
 
-// add appends the statements of some shell code. A statement must succeed with a release, unless a comment
+// add appends the statements of some shell code. A statement must succeed with the release, unless a comment
 // such as "# exits 1" ends its first line.
 func (s *script) add(code string) error {
 	file, err := syntax.NewParser(syntax.KeepComments(true)).Parse(strings.NewReader(code), "")
@@ -102,16 +99,12 @@ func (s *script) mentions(text string) bool {
 	return slices.ContainsFunc(s.Steps, func(st step) bool { return strings.Contains(st.Code, text) })
 }
 
-// key identifies a run of the script. The release of the comparison matters only if the script uses it.
+// key identifies a run of the script with a version, and with a release in $RELEASE.
 func (s *script) key(v, release *version) string {
-	parts := fmt.Sprint(s.Steps, s.Farm, s.NoFarm, v.digest)
-	if s.mentions("$RELEASE") {
-		parts += release.digest
-	}
-	return digest(parts)
+	return digest(fmt.Sprint(s.Steps, s.Farm, s.NoFarm, v.digest, release.digest))
 }
 
-// checkRelease returns an error unless a release has done what the script is for. Two versions that both
+// checkRelease returns an error unless the release has done what the script is for. Two versions that both
 // refuse a command, or both do nothing, would otherwise look like a successful comparison.
 func (s *script) checkRelease(records []record) error {
 	for i, st := range s.Steps {
@@ -134,7 +127,6 @@ var (
 
 // corpusScripts returns the cases of testdata/corpus. Each begins with a line "## NAME", and can have these lines:
 //
-//	#: since VERSION   earlier releases lack a feature that the case uses
 //	#: farm FLAGS      further flags of "farm dev"
 //	#: no-farm         no farm runs at the start
 //	#: root            the case is skipped for other users
@@ -160,25 +152,10 @@ func corpusScripts(t *testing.T) map[string]script {
 	return scripts
 }
 
-func findRelease(version string) (released.Release, error) {
-	for _, r := range released.All {
-		if r.Version == version {
-			return r, nil
-		}
-	}
-	return released.Release{}, fmt.Errorf("there is no release %q; the last one is %s", version, released.Last.Version)
-}
-
 func parseCase(text string) (script, error) {
 	var s script
 	for _, line := range setting.FindAllStringSubmatch(text, -1) {
 		switch name, value := line[1], line[2]; name {
-		case "since":
-			r, err := findRelease(value)
-			if err != nil {
-				return s, err
-			}
-			s.Since = r.Level
 		case "farm":
 			s.Farm = strings.Fields(value)
 		case "no-farm":

@@ -1,7 +1,7 @@
 # Functions for all scripts. The scripts also have these variables:
 #
 #   ROUND      1 or 2
-#   RELEASE    the farm command of the release in this comparison, while "farm" is the version under test
+#   RELEASE    the farm command of the last release, while "farm" is the version under test
 #   PROJECT    the first folder of the script, whose files are compared
 #   ROOT       the folder above it, with home, tmp and work, whose files are not compared
 #   FARM_ADDR  the address of the farm, and WEB its HTTP address. In one run, its nodes are of the release

@@ -57,9 +57,7 @@ prepare() {
 		[ -n "$SERVER" ] || worker farm --allow programs --grant network
 		;;
 	'deployment rollback')
-		# The examples of releases before 0.8 deploy without a type.
-		local type=$(farm deployment show --json 'acct-*' | jq -r '.type // ""')
-		farm deploy --ns "acct-*${type:+=$type}" --arg "edition=$((++EDITIONS))" ./bank
+		farm deploy --ns 'acct-*=Account' --arg "edition=$((++EDITIONS))" ./bank
 		;;
 	'cron add') ;;
 	'cron '*)

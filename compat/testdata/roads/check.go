@@ -1,5 +1,5 @@
 // Roads sends generated values through each pair of a way into a namespace and a way out of it, and prints the
-// differences. TestValueRoads adds the file with the cases. Without declared.go, a released library compiles it too.
+// differences. TestValueRoads adds the file with the cases.
 package main
 
 import (

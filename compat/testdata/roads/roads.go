@@ -7,7 +7,6 @@ import (
 	"log"
 	"os"
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
 
@@ -51,9 +50,7 @@ func add[T any](t *trial, create func(bool, int) []T, show func([]T) string) *tr
 	t.make = func(second bool, padding int) any { return create(second, padding) }
 	t.show = func(v any) string { return show(v.([]T)) }
 	t.in = map[string]func(string, any) error{
-		"Set":     func(space string, v any) error { return client.Namespace(space).Set(ctx, "x", v) },
-		"Push":    func(space string, v any) error { return client.View(space, space+"-too").Push(ctx, "x", v) },
-		"Scatter": func(space string, v any) error { return tasks.Scatter(ctx, client.View(space), "x", v.([]T)) },
+		"Set": func(space string, v any) error { return client.Namespace(space).Set(ctx, "x", v) },
 	}
 	into := func(read func(to any) error) (any, error) {
 		to := reflect.New(reflect.TypeFor[[]T]())
@@ -64,11 +61,6 @@ func add[T any](t *trial, create func(bool, int) []T, show func([]T) string) *tr
 		"Get": func(space string) (any, error) {
 			return into(func(to any) error { return client.Namespace(space).Get(ctx, "x", to) })
 		},
-		"Pull": func(space string) (any, error) {
-			all, err := tasks.Pull[[]T](ctx, client.View(space), "x")
-			return slices.Concat(all...), err
-		},
-		"Gather": func(space string) (any, error) { return tasks.Gather[T](ctx, client.View(space), "x") },
 	}
 	for name, transact := range transactions {
 		t.in["Tx-"+name] = func(space string, v any) error {
@@ -128,7 +120,7 @@ func connect() {
 	if client, err = tasks.Dial(ctx, strings.Split(os.Getenv("FARM_ADDR"), ",")...); err != nil {
 		log.Fatal(err)
 	}
-	tasks.Handle(mux, "transact", func(ctx context.Context, _ any) (any, error) {
+	tasks.Declare[any, any]("transact", tasks.Task{}).Handle(mux, func(ctx context.Context, _ any) (any, error) {
 		attempt := tasks.FromContext(ctx)
 		fn, _ := pending.Load(attempt.Task)
 		return nil, fn.(func(*tasks.Tx) error)(attempt.Tx(ctx))

@@ -46,8 +46,8 @@ type chain struct {
 
 var (
 	running   atomic.Pointer[step]
-	ahead     time.Duration             // of the farm's clock
-	clockFile = os.Getenv("FARM_CLOCK") // empty if that clock cannot move
+	ahead     time.Duration // of the farm's clock
+	clockFile = os.Getenv("FARM_CLOCK")
 )
 
 func pick[T any](c *chain, choices ...T) T { return choices[c.IntN(len(choices))] }
@@ -97,7 +97,7 @@ func (c *chain) generate(parent *step, depth int) *step {
 }
 
 // runStep is the handler of the steps.
-func runStep(ctx context.Context, _ int) error {
+func runStep(ctx context.Context) error {
 	s, last := running.Load(), ""
 	isFirst := s.runs.Add(1) == 1
 	for _, child := range s.children {
@@ -179,7 +179,7 @@ func (s *step) find() *tasks.Info {
 // finish brings the task of a step to its end. It cancels a task that cannot start now.
 func (s *step) finish(info *tasks.Info) *tasks.Info {
 	isOpen := func(id string) bool { return !must(client.Get(ctx, id)).State.Final() }
-	waitsForEver := slices.ContainsFunc(info.Awaits, isOpen) || (s.task.Delay > 0 && clockFile == "")
+	waitsForEver := slices.ContainsFunc(info.Awaits, isOpen)
 	switch {
 	case info.State.Final():
 		return info

@@ -1,10 +1,11 @@
 // Uses runs generated uses of values and of subtasks, and writes their outcomes as JSON. TestGeneratedUses adds the
-// ways of ../roads and the file with the cases. The libraries of all releases from 0.6 on must compile it.
+// ways of ../roads and the file with the cases. The library of the last release must compile it too.
 //
 // No outcome may depend on timing, on a generated ID or on the text of a message.
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -55,8 +56,11 @@ func must[T any](v T, err error) T {
 func main() {
 	flag.Parse()
 	slog.SetLogLoggerLevel(slog.LevelError) // a warning is no part of an outcome
-	tasks.HandleFunc(mux, "visit", runStep)
-	tasks.HandleFunc(mux, "fetch", runStep)
+	for _, name := range []string{"visit", "fetch"} {
+		tasks.Declare[int, struct{}](name, tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
+			return struct{}{}, runStep(ctx)
+		})
+	}
 	connect()
 	program = must(client.Build(ctx, *model, tasks.BuildOptions{}))
 

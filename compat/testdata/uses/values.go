@@ -251,8 +251,10 @@ func (s *subject) read(way, space string) (string, error) {
 		return s.decode(method(space, s.keeper("Get")))
 	case "GatherJSON":
 		return showJSON(client.View(space).GatherJSON(ctx, "x"))
-	case "narrow-Gather":
-		return showJSON(tasks.Gather[narrow](ctx, client.View(space), "x"))
+	case "narrow-Get":
+		var rows []narrow
+		err := client.Namespace(space).Get(ctx, "x", &rows)
+		return showJSON(rows, err)
 	}
 	v, err := s.out[way](space)
 	return s.show(v), err
@@ -265,7 +267,7 @@ func (s *subject) waysIn(h home) []string {
 
 // visit stores a value in each of some ways, and reads it in two ways. The two values take turns, so a lost write shows.
 func (s *subject) visit(h home, space string, ways []string, random *rand.Rand) {
-	further := slices.Concat(slices.Sorted(maps.Keys(s.out)), h.out[1:], []string{"GatherJSON", "narrow-Gather"})
+	further := slices.Concat(slices.Sorted(maps.Keys(s.out)), h.out[1:], []string{"GatherJSON", "narrow-Get"})
 	unprepared := s.prepare(h, space)
 	for i, in := range ways {
 		refusal := unprepared

@@ -1,5 +1,4 @@
-// Package released lists the releases of farm, and builds them from the Git history, for tests with
-// two versions.
+// Package released builds the last release of farm from the Git history, for tests with two versions.
 package released
 
 import (
@@ -11,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,41 +17,20 @@ import (
 	"farm/internal/dev/untar"
 )
 
-// Release is a version of farm that this version must work with.
+// Release is a published version of farm.
 type Release struct {
-	Version string // its number, such as 0.8
+	Version string // its number, such as 0.11
 	Level   int    // its feature level
 
 	commit string
 }
 
-// The releases, by their feature levels.
-var (
-	Level1  = Release{Version: "0.1", Level: 1, commit: "bd744d18485f734dc3422f9d63f7d9900b36dd97"}
-	Level2  = Release{Version: "0.2", Level: 2, commit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
-	Level3  = Release{Version: "0.3", Level: 3, commit: "0959399de3553cbe077c7ed2dc69dbd4dd5c54c6"}
-	Level4  = Release{Version: "0.4", Level: 4, commit: "c3fa948a1d18ce3e9a30c974a05f6de11af8d1ec"}
-	Level5  = Release{Version: "0.5", Level: 5, commit: "0556f48c7b52d2064e74a72feebe31bb18610e7b"}
-	Level6  = Release{Version: "0.6", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
-	Level7  = Release{Version: "0.7", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
-	Level8  = Release{Version: "0.8", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
-	Level9  = Release{Version: "0.9", Level: 9, commit: "baa8fd585ded8868fe796fa333f350f14f7d4c9a"}
-	Level10 = Release{Version: "0.10", Level: 10, commit: "a0ee9f978c29ec1809652b92dd9a9163b1402d18"}
-	Level11 = Release{Version: "0.11", Level: 11, commit: "1fb10ffb8b2ba7e539463b8282ed2b26eba651a6"}
-
-	// All lists the releases, the oldest first.
-	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8, Level9, Level10, Level11}
-	// Last is the newest release. A test of rules that wait for an upgrade names the release that lacks
-	// them instead, because Last can have the level of this version.
-	Last = All[len(All)-1]
-)
-
-// toolchain builds the releases, because the first two compute wrong values if Go 1.27 builds them.
-const toolchain = "go1.26.8"
+// Last is the newest release, and the only one whose nodes, workers and clients work with this version.
+var Last = Release{Version: "0.11", Level: 11, commit: "1fb10ffb8b2ba7e539463b8282ed2b26eba651a6"}
 
 // buildSettings lists the settings of the go command that change an executable.
 var buildSettings = []string{
-	"GOOS", "GOARCH", "GOAMD64", "GOARM64", "GOFLAGS", "GOEXPERIMENT", "GOFIPS140", "CGO_ENABLED",
+	"GOVERSION", "GOOS", "GOARCH", "GOAMD64", "GOARM64", "GOFLAGS", "GOEXPERIMENT", "GOFIPS140", "CGO_ENABLED",
 }
 
 // lockInterval is the time between two attempts to lock the cache.
@@ -92,22 +69,14 @@ func (r Release) Binary(ctx context.Context) (string, error) {
 }
 
 // binaryName returns the name of the release's command in the cache. The name has a digest of the
-// inputs of the build, so a change of a module or a setting leads to a new build.
+// inputs of the build, so another version of Go or another setting leads to a new build.
 func (r Release) binaryName(ctx context.Context) (string, error) {
-	checkout, err := findCheckout(ctx)
-	if err != nil {
-		return "", err
-	}
-	mod, _, err := r.modules(ctx, checkout)
-	if err != nil {
-		return "", err
-	}
 	query := exec.CommandContext(ctx, "go", append([]string{"env"}, buildSettings...)...)
 	settings, err := query.Output()
 	if err != nil {
 		return "", fmt.Errorf("read the settings of the go command: %w", err)
 	}
-	inputs := fmt.Appendf(nil, "%q %q %q %q %q", r.commit, toolchain, r.buildFlags(), settings, mod)
+	inputs := fmt.Appendf(nil, "%q %q", r.commit, settings)
 	return fmt.Sprintf("farm-%s-%.8x", r.Version, sha256.Sum256(inputs)), nil
 }
 
@@ -123,8 +92,7 @@ func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 			return err
 		}
 		if exists(filepath.Join(dir, "go.mod")) {
-			workspace := "go " + strings.TrimPrefix(toolchain, "go") + "\n\nuse .\nuse ./guest\n"
-			if err := os.WriteFile(filepath.Join(source, "go.work"), []byte(workspace), 0o600); err != nil {
+			if err := r.runGo(ctx, source, "work", "init", ".", "./guest"); err != nil {
 				return err
 			}
 		}
@@ -132,26 +100,18 @@ func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 	})
 }
 
-// buildFlags returns the flags with which the release builds fastest. The last release has many
-// packages in common with the checkout, and with -trimpath in GOFLAGS it finds them in Go's cache,
-// so it keeps the compiler's ordinary flags. Earlier releases compile their own packages without
-// inlining and the data for debuggers, so their commands do not suit benchmarks.
-func (r Release) buildFlags() []string {
-	flags := []string{"-buildvcs=false", "-ldflags=-s -w -X main.version=" + r.Version}
-	if r != Last {
-		flags = append(flags, "-gcflags=./...=-l -dwarf=false")
-	}
-	return flags
+// build compiles a package of the release's source. The compiler keeps its ordinary flags, so with
+// -trimpath in GOFLAGS the release shares all unchanged packages with the checkout.
+func (r Release) build(ctx context.Context, source, pkg, out string) error {
+	return r.runGo(ctx, source, "build", "-o", out, "-buildvcs=false", "-ldflags=-s -w -X main.version="+r.Version, pkg)
 }
 
-// build compiles a package of the release's source.
-func (r Release) build(ctx context.Context, source, pkg, out string) error {
-	args := slices.Concat([]string{"build", "-o", out}, r.buildFlags(), []string{pkg})
+// runGo runs the go command in the release's source.
+func (r Release) runGo(ctx context.Context, source string, args ...string) error {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = source
-	cmd.Env = append(cmd.Environ(), "GOTOOLCHAIN="+toolchain, "GOROOT=")
 	if messages, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s of release %s: %w\n%s", pkg, r.Version, err, messages)
+		return fmt.Errorf("go %q in release %s: %w\n%s", args, r.Version, err, messages)
 	}
 	return nil
 }
@@ -198,7 +158,7 @@ func lock(ctx context.Context, path string) (*os.File, error) {
 	}
 }
 
-// cacheFolder creates the folder for the farm commands of the releases, and returns its path.
+// cacheFolder creates the folder for the farm command of the release, and returns its path.
 func cacheFolder() (string, error) {
 	base, err := os.UserCacheDir()
 	if err != nil {
@@ -213,20 +173,17 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Export writes the source of the release to dir, ready for the go command.
+// Export writes the source of the release to dir.
 func (r Release) Export(ctx context.Context, dir string) error {
-	checkout, err := findCheckout(ctx)
+	top, err := git(ctx, "rev-parse", "--show-toplevel") // git archives only the current folder
 	if err != nil {
 		return err
 	}
-	archive, err := git(ctx, "-C", checkout, "archive", "--format=tar", r.commit) // git archives only the current folder
+	archive, err := git(ctx, "-C", strings.TrimSpace(top.String()), "archive", "--format=tar", r.commit)
 	if err != nil {
 		return err
 	}
-	if err := untar.Extract(archive, dir); err != nil {
-		return err
-	}
-	return r.writeModules(ctx, checkout, dir)
+	return untar.Extract(archive, dir)
 }
 
 // ReadFile returns a file of the release's source. Its path begins at the top of the repository.
@@ -240,15 +197,6 @@ func (r Release) ReadFile(ctx context.Context, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read %s of release %s: %w", path, r.Version, err)
 	}
 	return content, nil
-}
-
-// findCheckout returns the top folder of the repository that contains the current folder.
-func findCheckout(ctx context.Context) (string, error) {
-	top, err := git(ctx, "rev-parse", "--show-toplevel")
-	if err != nil {
-		return "", err
-	}
-	return strings.TrimSpace(top.String()), nil
 }
 
 func git(ctx context.Context, args ...string) (*bytes.Buffer, error) {

@@ -88,7 +88,6 @@ seq 3 | farm run -- expr {} + 1
 farm exec counter 'n++; n' 2>/dev/null || farm exec counter 'n := 1; n'
 
 ## here
-#: since 0.4
 mkdir -p in; echo one >in/a.txt; echo two >in/b.txt
 farm run --here --files 'in/*.txt' --bash -- 'tr a-z A-Z <{} | tee {.}.loud'
 farm run --here -- pwd
@@ -97,20 +96,17 @@ farm run --here --bash -- 'false | cat' # exits 1
 seq 3 | farm run --here -j 1 --shell -- 'echo {} >>journal'
 
 ## reuse-appends
-#: since 0.4
 echo "row $ROUND" >"day$ROUND.txt"
 farm run --here --reuse -j 1 --files 'day*.txt' --shell -- 'cat {} >>table'
 head -n 1 table
 
 ## continue-after-moved-output
-#: since 0.4
 farm run --here --id "moved$ROUND" --grid n=1,2 --shell -- 'echo {n} >part{n}'
 mv part1 archived
 farm run --id "moved$ROUND" --here --grid n=1,2 --shell -- 'echo {n} >part{n}' # exits 0 4
 cat archived part2
 
 ## reuse
-#: since 0.4
 mkdir -p in; echo one >in/a.txt; echo "round $ROUND" >in/b.txt; echo note >in/a.txt.note; echo other >in/b.txt.note
 farm run --reuse --files 'in/*.txt' --attach {}.note --out-dir out --shell -- 'cat {} {}.note | tee {}.both'
 farm run --keep-failed-files --out-dir failed --shell -- 'echo half >part; exit 3' # exits 1

@@ -37,13 +37,11 @@ http GET '/jobs/squares?wait=1m'
 http GET /jobs/squares/results
 
 ## jobs
-#: since 0.4
 TOKEN=$(farm token create --role run)
 http POST '/jobs?wait=1m' -d '{"id": "odd", "source": "func Odd(n int) int { return 1 / (n % 2) }", "call": "Odd", "inputs": [1, 3]}'
 http GET '/jobs/odd/results?limit=1' | jq -c 'if type == "object" then [.results[].value, has("next")] else . end'
 
 ## converted-inputs
-#: since 0.6
 TOKEN=$(farm token create --role run)
 job() { jq -n --arg id "$1" --argjson inputs "$2" '{$id, $inputs, call: "Price", source: "type Item struct{ UnitPrice int }; func Price(x Item) int { return x.UnitPrice }"}'; }
 http POST '/jobs?wait=1m' -d "$(job prices '[{"unit_price": 7}, {"unit_price": "8"}]')" | jq -c 'if type == "object" then .state else . end'

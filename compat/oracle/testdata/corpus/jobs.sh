@@ -87,7 +87,6 @@ farm job results "joined$ROUND" # exits 0 1
 farm submit -c 'import ("fmt"; "strings"); for range 3000 { fmt.Println(strings.Repeat("x", 999)) }' >/dev/null # exits 0 1
 
 ## removed-subtask
-#: since 0.9
 cat >rows.go <<'GO'
 import ("farm"; "fmt")
 
@@ -117,7 +116,6 @@ farm job retry "retried$ROUND-first" >/dev/null && farm job wait "retried$ROUND-
 import "retried$ROUND" "third$ROUND" >/dev/null; farm get "retried$ROUND" rows
 
 ## interrupted-step
-#: since 0.9
 #: farm --slots 2
 # interrupt NAME FLAGS... ends a step with Ctrl-C while its parts run, and then repeats its command.
 interrupt() {
@@ -183,14 +181,12 @@ farm cron add --tz Europe/Berlin -c 1 berlin @yearly
 farm cron list -o '{{.name}}'
 
 ## large-message
-#: since 0.6
 farm exec inbox 'got := 0; func Take(xs []float64) { got = len(xs) + int(xs[len(xs)-1]) }'
 farm submit --id "sender$ROUND" -c 'import "farm"; xs := make([]float64, 300_000); for i := range xs { xs[i] = 1.5 }; farm.Send("inbox", "Take", xs)'
 farm task wait "sender$ROUND/1"
 farm get inbox got
 
 ## removed-failure
-#: since 0.10
 cat >square.go <<'GO'
 import ("farm"; "strings")
 

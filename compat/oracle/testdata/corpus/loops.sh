@@ -1,5 +1,4 @@
 ## rounds
-#: since 0.9
 farm exec 'ring{0..1}' 'import "farm"; sum, broken := 0, true; func Add(n int) { sum += n }'
 turn='names, me := farm.Group(); if broken && farm.Round() == 3 { panic("broken") }; farm.Send(names[1-me], "Add", farm.Round()*(me+1)); sum'
 farm exec --id "ring$ROUND" --rounds 2 'ring{0..1}' "$turn"
@@ -12,8 +11,7 @@ farm get 'ring{0..1}' sum
 farm exec --rounds 9 'ring{0..1}' 'sum++; if farm.Round() == 3 { farm.VoteToStop() }; sum'
 
 ## file-of-the-last-round
-#: since 0.9
-# Each round replaces the same file, so it does not matter whether a release keeps those of earlier rounds.
+# Each round replaces the same file.
 module fit <<'GO'
 package fit
 
@@ -34,7 +32,6 @@ cat one/model.txt
 farm submit --ns 'model{0..1}' --rounds 3 --out-dir both --call Model.Epoch ./fit
 
 ## files-of-all-rounds
-#: since 0.10
 module film <<'GO'
 package film
 
@@ -61,7 +58,6 @@ farm task wait --out-dir again "film$ROUND"
 diff -r stretched again
 
 ## store-every
-#: since 0.10
 farm exec 'cell{0..1}' - <<'GO'
 import ("farm"; "fmt")
 
@@ -99,7 +95,6 @@ farm get 'cell{0..1}' sum
 farm exec --rounds 2 --store-every 1h --fail-after-losses 1 'cell{0..1}' 'turn()' # exits 2
 
 ## script-starts-again
-#: since 0.10
 # The second round skips the setup, and continues the loop.
 farm exec --id code 'lab{0..1}' 'var (sum int; part []int); func add() { for _, n := range part { sum += n } }'
 farm set --id data 'lab{0..1}' sum 100
@@ -109,7 +104,6 @@ farm get 'lab{0..1}' sum
 farm set --id data 'lab{0..1}' sum 101 # exits 4
 
 ## sigterm
-#: since 0.10
 # terminate FLAGS starts a step in a paused queue, and ends its command when both parts wait.
 terminate() {
 	farm queue pause later

@@ -20,7 +20,6 @@ GO
 seq 6 | farm map --call Count ./m | jq -r -s 'if max == 1 then "each call finds only its own file" else "calls find earlier files" end'
 
 ## temporary-cache
-#: since 0.4
 #: farm --slots 1
 module m <<'GO'
 package m
@@ -116,7 +115,6 @@ seq 3 | farm map --id "long$ROUND" --call Square ./m
 farm cron add "yearly$ROUND" @yearly ./m
 
 ## methods
-#: since 0.6
 module m <<'GO'
 package m
 
@@ -146,7 +144,6 @@ farm gather 'till*' Coins
 farm get till1 seen || echo "no variable"
 
 ## requests-of-a-loop
-#: since 0.9
 module m <<'GO'
 package m
 

@@ -22,7 +22,6 @@ farm run --use write:reports --shell -- "echo done >$ROOT/reports/r.txt" && cat 
 farm run --use read:tables --shell -- "echo more >>$ROOT/tables/a.txt" # exits 0 1
 
 ## second-attempt-in-a-granted-folder
-#: since 0.5
 # The first attempt of input 2 gives a second attempt some seconds to truncate its file.
 mkdir -p "$ROOT/reports"
 for name in a b; do worker farm --name "$name$ROUND" --slots 1 --grant "write:reports=$ROOT/reports"; done
@@ -59,7 +58,6 @@ GO
 "$client" map --call Draw --chunk 1 --grid seconds=0,8 draw.go | tail -n 1
 
 ## program-only-on-the-host
-#: since 0.4
 # The worker of the host is ready some seconds after the login.
 mkdir -p "$ROOT/slow" "$ROOT/host" && ln -sf /bin/echo "$ROOT/host/simulate"
 cat >"$ROOT/slow/ssh" <<'END'

@@ -1,3 +1,0 @@
-module example.test/apiary
-
-go 1.26

@@ -1,0 +1,3 @@
+module example.test/bakery
+
+go 1.26

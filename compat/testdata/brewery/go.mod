@@ -1,3 +1,0 @@
-module example.test/brewery
-
-go 1.26

@@ -1,3 +1,0 @@
-module example.test/harbour
-
-go 1.26

@@ -1,3 +1,0 @@
-module example.test/orchard
-
-go 1.26

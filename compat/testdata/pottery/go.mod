@@ -1,3 +1,0 @@
-module example.test/pottery
-
-go 1.26
