@@ -35,6 +35,7 @@
 //	                      chunks of the folder, with an executable for amd64
 //	0.1[01]-killed.tar.gz an open node whose log, but not its state, has the end of a loop
 //	0.11-upgraded.tar.gz  an open node with the whole log of releases 0.10 and 0.11
+//	0.10-three-*.tar.gz   a secured local farm of three nodes with such logs, killed or stopped
 //
 // The keys and tokens in these files exist only for the tests. Never change a file that a release has
 // written. If an archive has Go source with a name that is gone, the test edits its unpacked copy.
