@@ -103,7 +103,7 @@ func (by timeShift) moveOverview(o *api.Overview) {
 	for _, g := range slices.Concat(o.Failures, o.Retrying) {
 		by.move(&g.Newest)
 	}
-	for _, g := range []*api.FailureGroup{o.Unheard, o.Unconfirmed, o.Awaited, o.Unreported, o.OfDetachedJobs, o.Owed} {
+	for _, g := range []*api.FailureGroup{o.Unheard, o.Unconfirmed, o.Awaited, o.Owed} {
 		if g != nil {
 			by.move(&g.Newest)
 		}
