@@ -236,7 +236,7 @@ func TestWorkerWithToken(t *testing.T) {
 	worker := c.login(c.token(tasks.TokenOptions{Name: "worker", Role: tasks.RoleWork, Handlers: []string{"double"}}))
 	serve := func(name string) error {
 		mux := tasks.NewMux()
-		tasks.Handle(mux, name, func(ctx context.Context, id string) (n int, err error) {
+		tasks.Declare[string, int](name, tasks.Task{}).Handle(mux, func(ctx context.Context, id string) (n int, err error) {
 			err = tasks.FromContext(ctx).Result(ctx, id, &n)
 			return 2 * n, err
 		})
@@ -249,7 +249,7 @@ func TestWorkerWithToken(t *testing.T) {
 	go func() { served <- serve("double") }()
 	_, err := c.admin.Run(ctx, tasks.Task{ID: "cell", Source: "21"})
 	c.must(err)
-	if n, err := tasks.Call[int](ctx, c.admin, "double", "cell", tasks.Task{After: []string{"cell"}}); n != 42 {
+	if n, err := tasks.Declare[string, int]("double", tasks.Task{After: []string{"cell"}}).Call(ctx, c.admin, "cell"); n != 42 {
 		t.Errorf("the handler has not received the result of its dependency: %v", err)
 	}
 	if _, err := worker.Get(ctx, "cell"); !errors.Is(err, tasks.ErrDenied) {

@@ -45,11 +45,11 @@ func fetchBackup(t *testing.T, n *Node) (*fsm.BackupHeader, []byte, error) {
 	return h, b.Bytes(), err
 }
 
-// An open farm of level 1 is restored with the same IDs and addresses.
+// An open farm at the level of the last release is restored with the same IDs and addresses.
 func TestRestoreInPlace(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := newFakeCluster(t), t.Context()
-		c.cfg[2].HoldLevel(scheduler.FirstLevel)
+		c.cfg[2].HoldLevel(scheduler.FloorLevel)
 		c.startAll()
 		old, err := tasks.Options{NoToken: true}.Dial(ctx, c.cfg[0].Listen)
 		noError(t, err)
@@ -60,7 +60,7 @@ func TestRestoreInPlace(t *testing.T) {
 			noError(t, old.Namespace("a").Set(ctx, "x", i))
 			acknowledged := c.nodes[c.leader()].store.FSM.Applied()
 			eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
-			if h.Index < acknowledged || h.Level != scheduler.FirstLevel {
+			if h.Index < acknowledged || h.Level != scheduler.FloorLevel {
 				t.Errorf("%s sent %+v after entry %d", n.store.ID, h, acknowledged)
 			}
 		}
@@ -78,7 +78,7 @@ func TestRestoreInPlace(t *testing.T) {
 		noError(t, Restore(ctx, h, bytes.NewReader(snapshot), RestoreConfig{Data: c.cfg[0].Data, ID: "n1"}))
 		_, err = Verify(ctx, c.cfg[0].Data)
 		noError(t, err)
-		c.startAll() // n3 still holds level 1, which must not keep it out
+		c.startAll() // n3 still holds that level, which must not keep it out
 		fresh := dial(t, c.cfg[1].Listen)
 		eventually(t, "three voters with one state", func() bool {
 			v := fresh.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()

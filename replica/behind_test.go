@@ -321,48 +321,22 @@ func TestStreamsAndChunksAtADeposedLeader(t *testing.T) {
 func TestLevelAtANodeThatIsBehind(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const behind = 2
-		c, ctx := newFakeCluster(t), testContext(t)
-		c.cfg[behind].level = scheduler.FirstLevel
+		c := newFakeCluster(t)
+		c.cfg[behind].level = scheduler.FloorLevel
 		c.startAll()
 		c.stop(behind)
 		c.holdBack(behind)
 		c.cfg[behind].level = 0
 		c.start(behind)
 		eventually(t, "the newest level", func() bool { return c.nodes[c.leader()].store.Level() == scheduler.NewestLevel })
-		node, channel := c.nodes[behind], connectTo(t, c.cfg[behind].Listen)
-		cl := client{t, api.NewFarmClient(channel)}
+		cl := client{t, api.NewFarmClient(connectTo(t, c.cfg[behind].Listen))}
 
-		for stale, want := range map[bool]uint64{true: scheduler.FirstLevel, false: scheduler.NewestLevel} {
+		for stale, want := range map[bool]uint64{true: scheduler.FloorLevel, false: scheduler.NewestLevel} {
 			v := cl.call(&api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Members: true, Own: !stale}}}).GetStatus()
 			if v.GetLevel() != want || len(v.GetQueues()) > 0 || v.GetSecurity() != nil {
 				t.Errorf("the question for the members, stale %v: %v", stale, v)
 			}
 		}
-
-		own, err := node.router.DialLeader(ctx)
-		noError(t, err)
-		noError(t, own.Send(&api.FromWorker{Hello: &api.Hello{Worker: node.ID(), Node: node.ID(), Incarnation: 1, Slots: 1}}))
-		cl.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Work: &api.Work{Source: "1"}}}})
-		for assigned := false; !assigned; {
-			m, err := own.Recv()
-			noError(t, err)
-			for _, i := range m.Instructions {
-				assigned = assigned || i.GetAssign() != nil
-			}
-		}
-		if level := node.router.OwnLevel(); level < scheduler.Checkpoints {
-			t.Errorf("the node's own worker runs its task at level %d", level)
-		}
-
-		c.pretendToLead(behind)
-		wantRetry(t, "a worker machine", hello(ctx, channel, "m"))
-		if at, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{}); err != nil || at.Leads {
-			t.Errorf("a worker machine finds a leader with too low a level: %v, %v", at, err)
-		}
-		r := cl.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "wide:id", Work: &api.Work{Source: "1"}}}})
-		wantRetry(t, "an ID of the new level", &transfer.RefusedError{Err: r.Error})
-		r = cl.call(&api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: 1}}})
-		wantRetry(t, "a command of the new level", &transfer.RefusedError{Err: r.Error})
 	})
 }
 

@@ -83,7 +83,7 @@ func BenchmarkHandlers(b *testing.B) {
 	defer cl.Close()
 	ctx, stop := context.WithCancel(context.Background())
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "next", func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
+	tasks.Declare[int64, int64]("next", tasks.Task{}).Handle(mux, func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
 	served := make(chan error, 1)
 	go func() { served <- cl.Serve(ctx, mux, tasks.WorkerOptions{Slots: 64}) }()
 	defer func() {
@@ -92,7 +92,7 @@ func BenchmarkHandlers(b *testing.B) {
 			b.Error(err)
 		}
 	}()
-	if _, err := tasks.Call[int64](ctx, cl, "next", 1, tasks.Task{}); err != nil { // the worker is connected now
+	if _, err := tasks.Declare[int64, int64]("next", tasks.Task{}).Call(ctx, cl, 1); err != nil { // the worker is connected now
 		b.Fatal(err)
 	}
 	for _, n := range []int{256, 4096} {

@@ -377,25 +377,18 @@ func TestLostChunkIsNamed(t *testing.T) {
 	})
 }
 
-// A worker of an earlier release would repeat its request for ever after an error.
-func TestLostChunkIsMissingForEarlierWorkers(t *testing.T) {
+func TestWorkerLearnsOfALostChunk(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		c.must(c.admin.Namespace("n").Set(t.Context(), "x", largeJSON(1)))
 		lost := c.committed()[0]
 		c.damage(0, lost)
 		machine, parts := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), api.NewPartsClient(c.channel(0, &c.secret))
-		download := func(name string, level uint64) error {
-			s, err := c.link(name, machine, level).Dial(t.Context())
-			c.must(err)
-			c.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: name, Incarnation: 1, Slots: 1}}))
-			time.Sleep(time.Second)
-			ctx := metadata.AppendToOutgoingContext(t.Context(), api.WorkerKey, name)
-			return transfer.Download(ctx, parts, []chunk.Hash{lost}, func(chunk.Hash, []byte) { t.Error("the chunk has arrived") })
-		}
-		c.must(download("old", scheduler.ChunkFiles))
-		if err := download("new", scheduler.NewestLevel); !transfer.IsLost(err) {
-			t.Errorf("a new worker gets %v", err)
+		c.must(c.attach("m", machine, scheduler.NewestLevel))
+		ctx := metadata.AppendToOutgoingContext(t.Context(), api.WorkerKey, "m")
+		err := transfer.Download(ctx, parts, []chunk.Hash{lost}, func(chunk.Hash, []byte) { t.Error("the chunk has arrived") })
+		if !transfer.IsLost(err) {
+			t.Errorf("the worker gets %v", err)
 		}
 	})
 }
@@ -535,30 +528,18 @@ func TestBackupDuringARemoval(t *testing.T) {
 	})
 }
 
-func TestChunksMoveToFilesFromLevel5(t *testing.T) {
+func TestLargeValueInFilesCanBeReplaced(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		c := newFakeCluster(t)
-		c.cfg[2].HoldLevel(scheduler.ChunkFiles - 1)
-		c.startAll()
+		c := startFakeCluster(t)
 		c.setLarge(1)
-		if len(c.committed()) > 0 || !c.chunkDir(c.leader()).Empty() {
-			t.Fatal("level 4 has chunks in files")
-		}
-		c.stop(2)
-		c.cfg[2].HoldLevel(scheduler.NewestLevel)
-		c.start(2)
-		eventually(t, "the new level", func() bool { return c.nodes[c.leader()].store.Level() >= scheduler.ChunkFiles })
-		c.setLarge(2)
 		if len(c.committed()) == 0 {
-			t.Fatal("level 5 has no chunks in files")
+			t.Fatal("the value has no chunks in files")
 		}
 		c.wipe(0, "n1")
 		c.wantLarge(1)
-		c.wantLarge(2)
-		for _, name := range []string{"large1", "large2"} { // the scheduler compares the type in the first chunk
-			if r := c.callLeader(&api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: "again-" + name, Namespace: name, Key: "x", Json: []byte(`""`)}}}); r.GetTask().GetState() != "succeeded" {
-				t.Errorf("a new value for %s: %v", name, r)
-			}
+		set := &api.SetKey{Id: "again", Namespace: "large1", Key: "x", Json: []byte(`""`)} // the scheduler compares the type in the first chunk
+		if r := c.callLeader(&api.Call{Op: &api.Call_Set{Set: set}}); r.GetTask().GetState() != "succeeded" {
+			t.Errorf("a new value: %v", r)
 		}
 	})
 }

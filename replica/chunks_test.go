@@ -83,7 +83,7 @@ func TestLargeValue(t *testing.T) {
 	if v := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "a"}}}).GetNamespace(); len(v.GetVariables()) == 0 || int(v.Variables[len(v.Variables)-1].Bytes) < 8*numbers {
 		t.Errorf("described as %v", v.GetVariables())
 	}
-	// Clients of release 0.1 read JSON, of which an answer can have 8 MiB.
+	// An answer with JSON can have 8 MiB.
 	if got := c.get("a", "x"); got != api.Code_LIMIT.String() {
 		t.Errorf("read as %.40s", got)
 	}

@@ -98,7 +98,7 @@ func (f *tenantFarm) fill(t *testing.T, seed uint64, withForeign bool) (ids []st
 // serve starts a worker whose only handler has its name.
 func (f *tenantFarm) serve(t *testing.T, name string) {
 	mux, done := tasks.NewMux(), make(chan error)
-	tasks.Handle(mux, name, func(context.Context, int) (int, error) { return 0, nil })
+	tasks.Declare[int, int](name, tasks.Task{}).Handle(mux, func(context.Context, int) (int, error) { return 0, nil })
 	go func() { done <- f.admin.Serve(t.Context(), mux, tasks.WorkerOptions{Name: name}) }()
 	t.Cleanup(func() { <-done })
 	eventually(t, "a worker", func() bool { return f.node.dispatch.Attached()[name].Up })

@@ -36,9 +36,9 @@ func TestWorkersEndWhenAnotherFarmReplacesTheirs(t *testing.T) {
 				hangUp()
 				c.must(err)
 				mux, served := tasks.NewMux(), make(chan error, 1)
-				tasks.Handle(mux, "echo", func(_ context.Context, n int) (int, error) { return n, nil })
+				tasks.Declare[int, int]("echo", tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) { return n, nil })
 				go func() { served <- c.admin.Serve(ctx, mux, tasks.WorkerOptions{}) }()
-				_, err = tasks.Call[int](ctx, c.admin, "echo", 1, tasks.Task{})
+				_, err = tasks.Declare[int, int]("echo", tasks.Task{}).Call(ctx, c.admin, 1)
 				c.must(err)
 
 				c.stop(0)

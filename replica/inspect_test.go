@@ -46,7 +46,7 @@ func testResultPages(t *testing.T, c *securedCluster) {
 		}
 	}).Submit(ctx)
 	c.must(err)
-	_, err = c.admin.WaitJob(ctx, "m")
+	_, err = c.admin.JobHandle("m").Wait(ctx)
 	c.must(err)
 	check := func(third string) {
 		t.Helper()
@@ -69,7 +69,7 @@ func testResultPages(t *testing.T, c *securedCluster) {
 	}
 	check("failed,true")
 	c.must(c.admin.PauseQueue(ctx, "maps"))
-	_, err = c.admin.RetryJob(ctx, "m")
+	_, err = c.admin.JobHandle("m").Retry(ctx)
 	c.must(err)
 	check("queued,false")
 	if _, err := c.admin.JobResultPage(ctx, "m", "nonsense", 0); !errors.Is(err, tasks.ErrInvalid) {

@@ -102,7 +102,7 @@ func TestReceivedFilesGiveWayOnFullDisks(t *testing.T) {
 			t.Errorf("the loop is %v", x)
 		}
 		if err := ask(&api.JournalQuery{}).Error; err.GetCode() != api.Code_NOT_FOUND || !strings.Contains(err.Message, "up to round 3") {
-			t.Errorf("a client of release 0.10 gets %v", err)
+			t.Errorf("a client that would miss the gap gets %v", err)
 		}
 		if err := ask(&api.JournalQuery{FromBundle: 3}).Error; err != nil {
 			t.Errorf("such a client that has the earlier files gets %v", err)

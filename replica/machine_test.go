@@ -39,7 +39,7 @@ func startWithoutWork(plain *testCluster) *securedCluster {
 }
 
 func (c *securedCluster) link(name string, token *credential.Token, level uint64) *uplink.Link {
-	return uplink.New(uplink.Config{Worker: name, Join: c.cfg[0].Join, Token: token, Level: level, LeastLevel: scheduler.WorkerMachines, Log: testLogger(c.t)})
+	return uplink.New(uplink.Config{Worker: name, Join: c.cfg[0].Join, Token: token, Level: level, Log: testLogger(c.t)})
 }
 
 // The tests of transactions and large values also pass if the only worker has a token with patterns.
@@ -73,7 +73,7 @@ func testLargeInputs(x teller) {
 		func F(n int) string { return strings.Repeat("y", n) }
 		func Add(s string) { n += len(s) }`}, tasks.Values([]int{3e6})).Submit(x.ctx)
 	x.must(err)
-	_, err = x.WaitJob(x.ctx, "lengths")
+	_, err = x.JobHandle("lengths").Wait(x.ctx)
 	x.must(err)
 	x.exec("lengths", "n", "3000000")
 }
@@ -144,7 +144,7 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 		}
 		transfer(other, "own", codes.PermissionDenied)
 
-		for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.WorkerMachines - 1, "absurd": 1 << 40} {
+		for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.FloorLevel - 1, "absurd": 1 << 40} {
 			if err := c.attach(name, other, level); status.Code(err) != codes.PermissionDenied {
 				t.Errorf("worker %s of another token: %v", name, err)
 			}

@@ -17,7 +17,7 @@ func attachMany(ctx context.Context, t *testing.T, n *Node, count int, prefix st
 	for i := range count {
 		s, err := api.NewWorkersClient(c).Attach(ctx)
 		if err == nil {
-			err = s.Send(&api.FromWorker{Hello: &api.Hello{Worker: fmt.Sprint(prefix, i), Incarnation: 1, Slots: 1, Has: []string{"handler:h"}, Paced: true}})
+			err = s.Send(&api.FromWorker{Hello: &api.Hello{Worker: fmt.Sprint(prefix, i), Incarnation: 1, Slots: 1, Has: []string{"handler:h"}}})
 		}
 		if err != nil {
 			t.Fatal(err)

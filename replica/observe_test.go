@@ -77,7 +77,7 @@ func startTraced(t *testing.T, cfg Config) (*Node, *tasks.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { stopNode(t, n) })
-	eventually(t, "the level", func() bool { return n.store.Level() == n.cfg.level })
+	eventually(t, "the level", func() bool { return n.store.Level() == scheduler.NewestLevel })
 	c, err := tasks.Options{NoToken: true}.Dial(testContext(t), n.API())
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestTraceFollowsTasksAcrossRestart(t *testing.T) {
 	unsampled := traceparent.Into(ctx, "00-33333333333333333333333333333333-4444444444444444-00")
 	must(c.Run(unsampled, tasks.Task{Source: "1"})) // waits for the new worker; the old one would lose the child
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "h", func(ctx context.Context, _ any) (string, error) {
+	tasks.Declare[any, string]("h", tasks.Task{}).Handle(mux, func(ctx context.Context, _ any) (string, error) {
 		if tasks.FromContext(ctx).Number == 1 {
 			return "", errors.New("not yet")
 		}
@@ -151,7 +151,6 @@ func TestTraceIsDropped(t *testing.T) {
 		trace string
 	}{
 		"without an endpoint": {Config{}, clientSpan},
-		"at the first level":  {Config{Traces: on, level: scheduler.FirstLevel}, clientSpan},
 		"if it is malformed":  {Config{Traces: on}, "x" + clientSpan[1:]},
 	} {
 		c.cfg.Data = t.TempDir()

@@ -62,21 +62,11 @@ func checkLikeLoop(t *testing.T, n *Node, list []tasks.Task, handles []*tasks.Su
 }
 
 func TestListsActLikeALoop(t *testing.T) {
-	for _, level := range []uint64{7, 8, scheduler.NewestLevel} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			faketime.Test(t, func(t *testing.T) {
-				c := newFakeCluster(t)
-				for i := range c.cfg {
-					c.cfg[i].HoldLevel(level)
-				}
-				c.startAll()
-				leader := c.nodes[c.leader()]
-				eventually(t, "the farm has its level", func() bool { return leader.store.Level() == level })
-				submitRandomShuffled(t, leader)
-				submitWhileLeaderStops(t, c)
-			})
-		})
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		submitRandomShuffled(t, c.nodes[c.leader()])
+		submitWhileLeaderStops(t, c)
+	})
 }
 
 func submitRandomShuffled(t *testing.T, leader *Node) {

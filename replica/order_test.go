@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -59,22 +58,11 @@ func startShuffler(t *testing.T, n *Node) string {
 	return l.Addr().String()
 }
 
-func TestSubmitManyKeepsItsOrder(t *testing.T) {
-	for _, level := range []uint64{7, 8} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			faketime.Test(t, func(t *testing.T) { submitShuffled(t, level) })
-		})
-	}
-}
+func TestSubmitManyKeepsItsOrder(t *testing.T) { faketime.Test(t, submitShuffled) }
 
-func submitShuffled(t *testing.T, level uint64) {
-	c := newFakeCluster(t)
-	for i := range c.cfg {
-		c.cfg[i].HoldLevel(level)
-	}
-	c.startAll()
+func submitShuffled(t *testing.T) {
+	c := startFakeCluster(t)
 	leader := c.nodes[c.leader()]
-	eventually(t, "the farm has its level", func() bool { return leader.store.Level() == level })
 	client, err := tasks.Dial(t.Context(), startShuffler(t, leader))
 	if err != nil {
 		t.Fatal(err)

@@ -155,13 +155,13 @@ func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
 		f := startPatientFarm(t, true)
 		ended := make(chan error, 1)
 		mux := tasks.NewMux()
-		tasks.HandleFunc(mux, "h", func(ctx context.Context, _ int) error {
+		tasks.Declare[int, struct{}]("h", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 			<-ctx.Done()
 			select {
 			case ended <- context.Cause(ctx):
 			default:
 			}
-			return ctx.Err()
+			return struct{}{}, ctx.Err()
 		})
 		f.background(func(ctx context.Context) error {
 			return f.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, DrainTimeout: time.Millisecond, Logger: testLogger(t)})

@@ -135,7 +135,7 @@ func testReadFinishes(x teller, _ *rand.Rand) {
 // Each try submits a change of the variable that it has read.
 func testUpdateFinishes(x teller, rnd *rand.Rand) {
 	names := []string{"hot0", "hot1", "hot2"}
-	x.must(x.View(names...).Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View(names...), 0))
 	want := make([]int, len(names))
 	for round := range 4 {
 		order, tries := rnd.Perm(len(names)), 0
@@ -279,7 +279,7 @@ func testOwnMessage(x teller, _ *rand.Rand) {
 // The input of the handler tells when it meets a conflict, and whether it fails in the end.
 func testLastFailureHook(x teller, rnd *rand.Rand) {
 	type plan struct{ InHandler, InHook, Fails, Final, Cancels bool }
-	x.must(x.View("f0", "f1", "f2").Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("f0", "f1", "f2"), 0))
 	conflict := func(ctx context.Context, next string) error {
 		tx, n := tasks.FromContext(ctx).Tx(ctx), 0
 		err := tx.Namespace("f0").Get("n", &n)
@@ -287,16 +287,16 @@ func testLastFailureHook(x teller, rnd *rand.Rand) {
 	}
 	var hooks atomic.Int32
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "pay", func(ctx context.Context, p plan) (err error) {
+	tasks.Declare[plan, struct{}]("pay", tasks.Task{}).Handle(mux, func(ctx context.Context, p plan) (_ struct{}, err error) {
 		if p.InHandler && tasks.FromContext(ctx).Number == 1 {
 			err = conflict(ctx, "f1")
 		} else if p.Fails {
 			err = errors.New("no money")
 		}
 		if p.Final {
-			return tasks.DoNotRetry(err)
+			return struct{}{}, tasks.DoNotRetry(err)
 		}
-		return err
+		return struct{}{}, err
 	}, tasks.OnLastFailure(func(ctx context.Context, input json.RawMessage, _ error) {
 		hooks.Add(1)
 		if strings.Contains(string(input), `"InHook":true`) {
@@ -311,7 +311,7 @@ func testLastFailureHook(x teller, rnd *rand.Rand) {
 	x.t.Cleanup(func() { <-served })
 	for _, bits := range rnd.Perm(32) {
 		p := plan{bits&1 > 0, bits&2 > 0, bits&4 > 0, bits&8 > 0, bits&16 > 0}
-		_, err := tasks.Call[any](x.ctx, x.Client, "pay", p, tasks.Task{})
+		_, err := tasks.Declare[plan, struct{}]("pay", tasks.Task{}).Call(x.ctx, x.Client, p)
 		if calls := hooks.Swap(0); (err != nil && strings.Contains(err.Error(), "no money")) != p.Fails || (calls == 1) != p.Fails || calls > 1 {
 			x.t.Errorf("%+v: %d calls, %v", p, calls, err)
 		}

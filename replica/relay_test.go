@@ -85,12 +85,12 @@ func (f *walledFarm) startHandlers(token *credential.Token) <-chan error {
 	f.must(err)
 	f.t.Cleanup(func() { c.Close() })
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "sleep", func(ctx context.Context, _ int) error {
+	tasks.Declare[int, struct{}]("sleep", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 		select {
 		case <-time.After(sleeperTime):
-			return nil
+			return struct{}{}, nil
 		case <-ctx.Done():
-			return ctx.Err()
+			return struct{}{}, ctx.Err()
 		}
 	})
 	ended := make(chan error, 1)
@@ -236,11 +236,11 @@ func TestRelayWhateverIsAtTheLeadersAddress(t *testing.T) {
 func TestWorkerStaysWithItsOpenFarm(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		wall := slowlinktest.NewWall(t, faketime.Network())
-		c, other := startFakeCluster(t), startTunnelFarm(t, scheduler.NewestLevel)
+		c, other := startFakeCluster(t), startTunnelFarm(t)
 		leader := c.leader()
 		wall.Divert(c.cfg[leader].Listen, other.cfg.Listen)
 		own := tunnelFarm{patientFarm: &patientFarm{t: t, ctx: t.Context(), node: c.nodes[leader]}}
-		own.startSleeper("far", c.cfg[(leader+1)%3].Listen, false)
+		own.startSleeper("far", c.cfg[(leader+1)%3].Listen)
 	})
 }
 

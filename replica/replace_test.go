@@ -176,7 +176,7 @@ func TestServeEndsSoonAfterAnotherFarmAnswers(t *testing.T) {
 		faketime.Test(t, func(t *testing.T) {
 			c := startFakeSecured(t)
 			mux, served := tasks.NewMux(), make(chan error, 1)
-			tasks.HandleFunc(mux, "nothing", func(context.Context, int) error { return nil })
+			tasks.Declare[int, struct{}]("nothing", tasks.Task{}).Handle(mux, func(context.Context, int) (struct{}, error) { return struct{}{}, nil })
 			go func() { served <- c.admin.Serve(t.Context(), mux, tasks.WorkerOptions{}) }()
 			_, err := c.admin.Run(testContext(t), tasks.Task{Handler: "nothing", Input: []byte("1")})
 			c.must(err)

@@ -111,27 +111,11 @@ func TestAwaitedTasksLeaveTheMemory(t *testing.T) {
 
 // A follower frees the credit of an awaited task when the leader has it. It keeps some inputs for the next leader, and asks the client for the rest.
 func TestFollowerForgetsAwaitedTasks(t *testing.T) {
-	testAwaitedTasksOfFollower(t, scheduler.NewestLevel, surplusTasks)
-}
-
-// A leader of an earlier release sends no notices. While the farm has such a node, a follower frees the credit at once and keeps all inputs.
-func TestFollowerKeepsAwaitedTasksInMixedFarm(t *testing.T) {
-	testAwaitedTasksOfFollower(t, scheduler.EndedUploads-1, 0)
-}
-
-// surplusTasks is the number of awaited tasks beyond route.MaxKeptRequestBytes.
-const surplusTasks = 2
-
-// testAwaitedTasksOfFollower replaces the leader of a farm whose first node supports the given level. The client must repeat forgotten calls.
-func testAwaitedTasksOfFollower(t *testing.T, level uint64, forgotten int) {
 	faketime.Test(t, func(t *testing.T) {
-		kept := route.MaxKeptRequestBytes/largeInput + surplusTasks - forgotten
-		plain := newFakeCluster(t)
-		plain.cfg[0].level = level
-		c := startWithSecret(plain)
+		const kept, forgotten = route.MaxKeptRequestBytes / largeInput, 2
+		c := startWithSecret(newFakeCluster(t))
 		c.must(c.admin.PauseQueue(t.Context(), scheduler.DefaultQueue))
 		follower := slices.Max(c.followers())
-		eventually(t, "the level", func() bool { return c.nodes[follower].store.Level() == level })
 		stream := c.newStream(follower)
 		for i := range kept + forgotten {
 			c.submitLarge(stream, i, true)

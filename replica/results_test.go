@@ -84,9 +84,9 @@ func TestLargeResults(t *testing.T) {
 	if value(c.Get(ctx, "v")) != want || value(c.Wait(ctx, "v")) != want {
 		t.Error("after a restart the value is not complete")
 	}
-	results("after a restart", c.JobResults(ctx, "m"))
+	results("after a restart", c.JobHandle("m").Results(ctx))
 	var failed []string
-	for e, err := range c.Failures(ctx, "m") {
+	for e, err := range c.JobHandle("m").Failures(ctx) {
 		if err != nil {
 			t.Fatal(err)
 		}

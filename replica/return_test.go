@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,23 +18,20 @@ import (
 	"farm/tasks"
 )
 
-// releasedLevel is the feature level of the last release whose workers lose their attempts for good.
-const releasedLevel = scheduler.ReturningWorkers - 1
-
 // tunnelFarm is one node without a worker, which advertises the address of a tunnel.
 type tunnelFarm struct {
 	*patientFarm
 	tunnel *slowlinktest.Tunnel
 }
 
-func startTunnelFarm(t *testing.T, level uint64) tunnelFarm {
+func startTunnelFarm(t *testing.T) tunnelFarm {
 	f := tunnelFarm{patientFarm: &patientFarm{t: t, ctx: t.Context()}}
-	f.cfg = Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), NoWork: true, Logger: testLogger(t), level: level}
+	f.cfg = Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), NoWork: true, Logger: testLogger(t)}
 	f.tunnel = slowlinktest.NewTunnel(t, f.cfg.Listen)
 	f.cfg.Advertise = f.tunnel.Addr
 	f.start()
 	t.Cleanup(func() { stopNode(t, f.node) })
-	eventually(t, "the level", func() bool { return f.node.store.Level() == level })
+	eventually(t, "the newest level", func() bool { return f.node.store.Level() == scheduler.NewestLevel })
 	c, err := tasks.Dial(f.ctx, f.cfg.Listen)
 	f.must(err)
 	t.Cleanup(func() { c.Close() })
@@ -75,21 +71,14 @@ func (x *sleep) Start(a *attempts.Attempt) {
 	})
 }
 
-// startSleeper starts a worker, and waits until it is connected. Like that of a release, an old one states no addresses.
-func (f tunnelFarm) startSleeper(name, addr string, old bool) *sleeper {
+// startSleeper starts a worker, and waits until it is connected.
+func (f tunnelFarm) startSleeper(name, addr string) *sleeper {
 	time.Sleep(time.Millisecond)
 	log := testLogger(f.t)
 	link := uplink.New(uplink.Config{Worker: name, Join: []string{addr}, Level: scheduler.NewestLevel, Log: log})
-	dial := func(ctx context.Context) (leaderstream.Stream, error) {
-		s, err := link.Dial(ctx)
-		if old && err == nil {
-			s = oldStream{s}
-		}
-		return s, err
-	}
 	w := &sleeper{ended: make(chan error, 1)}
 	incarnation := uint64(time.Now().UnixNano())
-	w.Agent = agent.New(agent.Config{ID: name, Incarnation: incarnation, Slots: 1, Log: log, Dial: dial, Echo: true, ReturnAfter: time.Second,
+	w.Agent = agent.New(agent.Config{ID: name, Incarnation: incarnation, Slots: 1, Log: log, Dial: link.Dial, Echo: true, ReturnAfter: time.Second,
 		Fatal: func(err error) bool { return uplink.Refusal(err) != nil }})
 	w.Add(w)
 	done := make(chan struct{})
@@ -99,16 +88,6 @@ func (f tunnelFarm) startSleeper(name, addr string, old bool) *sleeper {
 		return s.Worker(name) != nil && s.Worker(name).Incarnation == incarnation
 	})
 	return w
-}
-
-// oldStream is the stream of a worker of release 0.3.
-type oldStream struct{ leaderstream.Stream }
-
-func (s oldStream) Send(m *api.FromWorker) error {
-	if m.Hello != nil {
-		m.Hello.Level = releasedLevel
-	}
-	return s.Stream.(interface{ SendMsg(any) error }).SendMsg(m)
 }
 
 func (f tunnelFarm) await(what string, ok func(*scheduler.State) bool) {
@@ -144,32 +123,22 @@ func (f tunnelFarm) drain(name string, undo bool) {
 	f.must(err)
 }
 
-// The other worker is idle, and would get the task at once. Earlier levels and workers take the close for a death.
+// The other worker is idle, and would get the task at once.
 func TestTunnelRestarts(t *testing.T) {
-	for name, c := range map[string]struct {
-		level           uint64
-		old, drained    bool
-		worker          string
-		attempt, losses uint32
-	}{
-		"new":        {scheduler.NewestLevel, false, false, "far", 1, 0},
-		"drained":    {scheduler.NewestLevel, false, true, "far", 1, 0},
-		"old worker": {scheduler.NewestLevel, true, false, "near", 2, 1},
-		"held level": {releasedLevel, false, false, "near", 2, 1},
-	} {
+	for name, drained := range map[string]bool{"in use": false, "drained": true} {
 		t.Run(name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
-				f := startTunnelFarm(t, c.level)
-				f.startSleeper("far", f.tunnel.Addr, c.old)
+				f := startTunnelFarm(t)
+				f.startSleeper("far", f.tunnel.Addr)
 				f.startLong()
-				f.startSleeper("near", f.cfg.Listen, false)
-				if c.drained {
+				f.startSleeper("near", f.cfg.Listen)
+				if drained {
 					f.drain("far", false)
 				}
 				f.tunnel.Stop()
 				time.Sleep(LeaseTime + time.Second)
 				f.tunnel.Start()
-				f.wantEnd(c.worker, c.attempt, c.losses)
+				f.wantEnd("far", 1, 0)
 			})
 		})
 	}
@@ -177,53 +146,39 @@ func TestTunnelRestarts(t *testing.T) {
 
 // The only worker finishes its attempt after the farm has given it up.
 func TestLostWorkerReturns(t *testing.T) {
-	for name, c := range map[string]struct {
-		level           uint64
-		old             bool
-		attempt, losses uint32
-	}{
-		"new":        {scheduler.NewestLevel, false, 1, 0},
-		"old worker": {scheduler.NewestLevel, true, 1, 0},
-		"held level": {releasedLevel, false, 2, 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			faketime.Test(t, func(t *testing.T) {
-				f := startTunnelFarm(t, c.level)
-				w := f.startSleeper("far", f.tunnel.Addr, c.old)
-				f.startLong()
-				f.tunnel.Stop()
-				time.Sleep(sleeperTime)
-				f.await("the loss", func(s *scheduler.State) bool { return s.Worker("far") == nil && s.Task("long").Losses == 1 })
-				f.tunnel.Start()
-				f.wantEnd("far", c.attempt, c.losses)
-				if n := w.starts.Load(); n != int32(c.attempt) {
-					t.Errorf("the task has started %d times", n)
-				}
-			})
-		})
-	}
+	faketime.Test(t, func(t *testing.T) {
+		f := startTunnelFarm(t)
+		w := f.startSleeper("far", f.tunnel.Addr)
+		f.startLong()
+		f.tunnel.Stop()
+		time.Sleep(sleeperTime)
+		f.await("the loss", func(s *scheduler.State) bool { return s.Worker("far") == nil && s.Task("long").Losses == 1 })
+		f.tunnel.Start()
+		f.wantEnd("far", 1, 0)
+		if n := w.starts.Load(); n != 1 {
+			t.Errorf("the task has started %d times", n)
+		}
+	})
 }
 
 func TestDrainOutlastsItsWorker(t *testing.T) {
-	for _, level := range []uint64{releasedLevel, scheduler.NewestLevel} {
-		faketime.Test(t, func(t *testing.T) {
-			f := startTunnelFarm(t, level)
-			f.startSleeper("w", f.tunnel.Addr, false)
-			f.drain("w", false)
-			f.startSleeper("w", f.tunnel.Addr, false)
-			f.await("the drain", func(s *scheduler.State) bool { return s.Worker("w").Drain == (level > releasedLevel) })
-		})
-	}
+	faketime.Test(t, func(t *testing.T) {
+		f := startTunnelFarm(t)
+		f.startSleeper("w", f.tunnel.Addr)
+		f.drain("w", false)
+		f.startSleeper("w", f.tunnel.Addr)
+		f.await("the drain", func(s *scheduler.State) bool { return s.Worker("w").Drain })
+	})
 }
 
 func TestStopWorker(t *testing.T) {
 	for name, silent := range map[string]bool{"connected": false, "silent": true} {
 		t.Run(name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
-				f := startTunnelFarm(t, scheduler.NewestLevel)
-				far := f.startSleeper("far", f.tunnel.Addr, false)
+				f := startTunnelFarm(t)
+				far := f.startSleeper("far", f.tunnel.Addr)
 				f.startLong()
-				f.startSleeper("near", f.cfg.Listen, false)
+				f.startSleeper("near", f.cfg.Listen)
 				if silent {
 					f.tunnel.Stop()
 					f.await("the silence", func(s *scheduler.State) bool { return s.Worker("far").Silent() })
@@ -241,34 +196,20 @@ func TestStopWorker(t *testing.T) {
 	}
 }
 
-func TestStopNeedsTheLevel(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		f := startTunnelFarm(t, releasedLevel)
-		f.startSleeper("w", f.tunnel.Addr, false)
-		if err := f.StopWorker(f.ctx, "w"); !errors.Is(err, tasks.ErrInvalid) {
-			t.Errorf("the library: %v", err)
-		}
-		r := dial(t, f.cfg.Listen).call(&api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: "w"}}})
-		if r.GetError().GetCode() != api.Code_INVALID {
-			t.Errorf("the node: %v", r)
-		}
-	})
-}
-
 // A handler whose context has ended with ErrLost returns its error only after the farm has resumed its attempt.
 func TestInterruptedHandlerIsNoFailure(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		f := startTunnelFarm(t, scheduler.NewestLevel)
+		f := startTunnelFarm(t)
 		interrupted, resumed := make(chan struct{}), make(chan struct{})
 		mux := tasks.NewMux()
-		tasks.HandleFunc(mux, "h", func(ctx context.Context, _ int) error {
+		tasks.Declare[int, struct{}]("h", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 			if tasks.FromContext(ctx).Number > 1 {
-				return nil
+				return struct{}{}, nil
 			}
 			<-ctx.Done()
 			close(interrupted)
 			<-resumed
-			return ctx.Err()
+			return struct{}{}, ctx.Err()
 		})
 		c, err := tasks.Dial(f.ctx, f.tunnel.Addr)
 		f.must(err)

@@ -25,12 +25,12 @@ func TestSickWorkerIsSetAside(t *testing.T) {
 		var repaired atomic.Bool
 		for _, name := range []string{"sick", "well"} {
 			mux := tasks.NewMux()
-			tasks.HandleFunc(mux, "h", func(context.Context, int) error {
+			tasks.Declare[int, struct{}]("h", tasks.Task{}).Handle(mux, func(context.Context, int) (struct{}, error) {
 				if name == "sick" && !repaired.Load() {
-					return errors.New("no library")
+					return struct{}{}, errors.New("no library")
 				}
 				time.Sleep(100 * time.Millisecond)
-				return nil
+				return struct{}{}, nil
 			})
 			workers.Go(func() {
 				_ = c.admin.Serve(ctx, mux, tasks.WorkerOptions{Name: name, Slots: 1, Logger: testLogger(t)}) // it ends with ctx

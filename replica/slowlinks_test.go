@@ -50,7 +50,7 @@ func TestSlowLinkCarriesTask(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := dialSlowly(t, 128<<10)
 		mux := tasks.NewMux()
-		tasks.Handle(mux, "echo", func(_ context.Context, s string) (string, error) { return s, nil })
+		tasks.Declare[string, string]("echo", tasks.Task{}).Handle(mux, func(_ context.Context, s string) (string, error) { return s, nil })
 		ctx, cancel := context.WithCancel(testContext(t))
 		var serving sync.WaitGroup
 		defer serving.Wait()

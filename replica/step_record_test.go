@@ -183,7 +183,7 @@ func testUnorderedStep(x teller) {
 	}
 }
 
-// A client of release 0.8 replaces the content, and leaves only a task with a certain ID.
+// An undo of release 0.8 has replaced the content, and has left only a task with a certain ID in the state.
 func testUndoOfEarlierClient(x teller) {
 	v := x.group("earlier0", "earlier1")
 	task := tasks.Task{ID: "earlier", Source: "n++"}

@@ -65,7 +65,7 @@ func (x teller) block(id, namespace, source string) {
 
 func (x teller) expect(key string, want []int, names ...string) {
 	x.t.Helper()
-	got, err := tasks.Pull[int](x.ctx, x.View(names...), key)
+	got, err := tasks.DeclareVar[int](key).Pull(x.ctx, x.View(names...))
 	x.must(err)
 	if !slices.Equal(got, want) {
 		x.t.Errorf("%s of %v is %v, want %v", key, names, got, want)
@@ -92,7 +92,7 @@ func TestTransactions(t *testing.T) {
 }
 
 func testWriteSkew(x teller) {
-	x.must(x.View("s0", "s1").Push(x.ctx, "on", 1))
+	x.must(tasks.DeclareVar[int]("on").Push(x.ctx, x.View("s0", "s1"), 1))
 	var g errgroup.Group
 	for i := range 2 {
 		g.Go(func() error {
@@ -106,7 +106,7 @@ func testWriteSkew(x teller) {
 }
 
 func testWaiting(x teller) {
-	x.must(x.View("w0", "w1", "w2").Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("w0", "w1", "w2"), 0))
 	x.block("first", "w0", `import ("farm"; "ns/w1"); n++; farm.Wait(w1.n > 0)`)
 	x.block("second", "w1", `import ("farm"; "ns/w0"); n++; farm.Wait(w0.n > 0)`)
 	x.exec("w2", "n++", "")
@@ -177,7 +177,7 @@ func testImportingFold(x teller) {
 			}
 		}).Submit(x.ctx)
 		x.must(err)
-		_, err = x.WaitJob(x.ctx, id)
+		_, err = x.JobHandle(id).Wait(x.ctx)
 		x.must(err)
 	}
 	x.exec("digits", "[]int{n, config.folded}", "[24682468,8]")
@@ -193,7 +193,7 @@ func testImportingSchedule(x teller) {
 }
 
 func testUpdate(x teller) {
-	x.must(x.View("u0", "u1", "guard").Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("u0", "u1", "guard"), 0))
 	var g errgroup.Group
 	for range 12 {
 		g.Go(func() error { return x.Update(x.ctx, func(tx *tasks.Tx) error { return move(tx, "u0", "u1") }) })
@@ -223,7 +223,7 @@ func testUpdate(x teller) {
 }
 
 func testUpdateMistakes(x teller) {
-	x.must(x.View("m0", "m1").Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("m0", "m1"), 0))
 	var ended *tasks.Tx
 	set := func(namespace string, v any, err error) error {
 		return x.Update(x.ctx, func(tx *tasks.Tx) error {
@@ -241,10 +241,12 @@ func testUpdateMistakes(x teller) {
 	x.expect("n", []int{0, 0}, "m0", "m1")
 }
 
+var moveOne = tasks.Declare[[]string, bool]("move", tasks.Task{})
+
 // serveMoves serves a handler that moves 1 between two namespaces, and fails if its input has a third name.
 func (x teller) serveMoves(c *tasks.Client) {
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "move", func(ctx context.Context, names []string) (bool, error) {
+	moveOne.Handle(mux, func(ctx context.Context, names []string) (bool, error) {
 		if err := move(tasks.FromContext(ctx).Tx(ctx), names[0], names[1]); err != nil || len(names) == 2 {
 			return true, err
 		}
@@ -256,12 +258,12 @@ func (x teller) serveMoves(c *tasks.Client) {
 }
 
 func testHandlerTx(x teller) {
-	x.must(x.View("h0", "h1").Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("h0", "h1"), 0))
 	x.serveMoves(x.Client)
 	var g errgroup.Group
 	for range 20 {
 		g.Go(func() error {
-			_, err := tasks.Call[bool](x.ctx, x.Client, "move", []string{"h0", "h1"}, tasks.Task{})
+			_, err := moveOne.Call(x.ctx, x.Client, []string{"h0", "h1"})
 			return err
 		})
 		g.Go(func() error {
@@ -270,7 +272,7 @@ func testHandlerTx(x teller) {
 		})
 	}
 	x.must(g.Wait())
-	if _, err := tasks.Call[bool](x.ctx, x.Client, "move", []string{"h0", "h1", "fail"}, tasks.Task{}); err == nil {
+	if _, err := moveOne.Call(x.ctx, x.Client, []string{"h0", "h1", "fail"}); err == nil {
 		x.t.Error("the handler did not fail")
 	}
 	x.expect("n", []int{-20, 2020}, "h0", "h1")
@@ -303,7 +305,7 @@ func testSnapshots(x teller) {
 }
 
 func testImportRights(x teller) {
-	x.must(x.View("mine1", "mine2", "secret").Push(x.ctx, "n", 5))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("mine1", "mine2", "secret"), 5))
 	foreign := x.exec("mine1", `import "ns/secret"; func Peek() int { return secret.n }; Peek()`, "5")
 	user := x
 	user.Client = x.cluster.login(x.cluster.token(tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{"mine*"}, Handlers: []string{"*"}}))
@@ -336,18 +338,19 @@ func testImportRights(x teller) {
 
 // A handler whose result the farm would refuse stops at its read, before it charges anybody.
 func testSubmitterRights(x teller) {
-	x.must(x.View("ann", "bob").Push(x.ctx, "n", 0))
+	x.must(tasks.DeclareVar[int]("n").Push(x.ctx, x.View("ann", "bob"), 0))
 	login := func(role tasks.Role, namespaces ...string) *tasks.Client {
 		return x.cluster.login(x.cluster.token(tasks.TokenOptions{Role: role, Namespaces: namespaces, Handlers: []string{"charge"}}))
 	}
 	var charges atomic.Int32
+	charge := tasks.Declare[string, struct{}]("charge", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "charge", func(ctx context.Context, customer string) error {
+	charge.Handle(mux, func(ctx context.Context, customer string) (struct{}, error) {
 		home := tasks.FromContext(ctx).Tx(ctx).Namespace(customer)
 		if err := home.Get("n", new(int)); err != nil && !errors.Is(err, tasks.ErrNotFound) {
-			return err
+			return struct{}{}, err
 		}
-		return home.Set("n", int(charges.Add(1)))
+		return struct{}{}, home.Set("n", int(charges.Add(1)))
 	})
 	user, worker := login(tasks.RoleRun, "ann"), login(tasks.RoleWork, "*")
 	served := make(chan error, 1)
@@ -355,10 +358,10 @@ func testSubmitterRights(x teller) {
 	x.t.Cleanup(func() { <-served })
 
 	for _, customer := range []string{"bob", "absent"} {
-		_, err := tasks.Call[any](x.ctx, user, "charge", customer, tasks.Task{Retries: 25})
+		_, err := charge.With(tasks.Task{Retries: 25}).Call(x.ctx, user, customer)
 		x.fails(err, tasks.ErrDenied, "--role run --handler 'charge' --ns 'ann' --ns '"+customer+"'")
 	}
-	_, err := tasks.Call[any](x.ctx, user, "charge", "ann", tasks.Task{})
+	_, err := charge.Call(x.ctx, user, "ann")
 	x.must(err)
 	x.expect("n", []int{1, 0}, "ann", "bob")
 }
@@ -374,28 +377,4 @@ func TestCommitIsRepeatable(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestTransactionsNeedTheLevel(t *testing.T) {
-	c := newTestCluster(t)
-	c.cfg[2].level = scheduler.FirstLevel
-	c.startAll()
-	ctx := testContext(t)
-	client, err := tasks.Dial(ctx, c.nodes[0].API())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	x := teller{Client: client, t: t, ctx: ctx}
-	x.exec("a", `import f "farm"; n := 1`, "")
-	errs := []error{x.Update(ctx, func(tx *tasks.Tx) error { return tx.Namespace("a").Set("n", 2) })}
-	for _, source := range []string{`import "ns/b"`, `f.Wait(false)`, `f.Send("a", "F")`, "f.Submit(f.Task{Source: `import \"ns/a\"`})"} {
-		_, err := x.Run(ctx, tasks.Task{Namespace: "a", Source: source})
-		errs = append(errs, err)
-	}
-	for i, err := range errs {
-		if err == nil || !strings.Contains(err.Error(), "feature level 2") {
-			t.Errorf("request %d: %v", i, err)
-		}
-	}
 }

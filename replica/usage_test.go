@@ -81,7 +81,7 @@ func TestUsageReachesClients(t *testing.T) {
 				t.Errorf("attempt %d has the usage %v", a.Number, a.Usage)
 			}
 		}
-		j, err := c.Job(ctx, job)
+		j, err := c.JobHandle(job).Get(ctx)
 		must(err)
 		if j.CPUSeconds != 2.000001 || j.PeakMemory != 3<<30 {
 			t.Errorf("the job is %+v", j)

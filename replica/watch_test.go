@@ -25,12 +25,12 @@ func TestWatchFollowsTheLeader(t *testing.T) {
 		}
 		defer client.Close()
 		mux := tasks.NewMux()
-		tasks.HandleFunc(mux, "count", func(ctx context.Context, _ int) error {
+		tasks.Declare[int, struct{}]("count", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 			for n := int64(1); ctx.Err() == nil; n++ {
 				tasks.FromContext(ctx).Progress(n, 0, "")
 				time.Sleep(100 * time.Millisecond)
 			}
-			return ctx.Err()
+			return struct{}{}, ctx.Err()
 		})
 		serving, stop := context.WithCancel(ctx)
 		served := make(chan error)

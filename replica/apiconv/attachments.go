@@ -8,7 +8,6 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -52,14 +51,6 @@ func plainTwinOf(bundle *chunk.Manifest, twin *api.Manifest) (*chunk.Manifest, e
 		return nil, errors.New("a plain twin needs its bundle")
 	}
 	return transfer.DecodeManifest(twin)
-}
-
-// AttachmentsFor is like Attachments, with the bundles that a worker can read. w can be nil.
-func AttachmentsFor(w *scheduler.Worker, a *scheduler.Attachments) *api.Attachments {
-	if a.HasPlain() && w != nil && !slices.Contains(w.Has, kinds.LevelCapability(feature.FileAttributes.Level())) {
-		a = a.Plain()
-	}
-	return Attachments(a)
 }
 
 // Attachments describes attachments for workers and clients. The result for nil is nil.

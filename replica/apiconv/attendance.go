@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -13,10 +12,7 @@ import (
 var attendances = []string{scheduler.Attended: "attended", scheduler.Detached: "detached", scheduler.Held: "held"}
 
 // attendJob returns the command for a request with an attendance.
-func attendJob(s *scheduler.State, q *api.LimitJob) (scheduler.Command, error) {
-	if s.Level < scheduler.HeldJobs { // the command would stop the nodes of earlier releases
-		return nil, feature.HeldJobs.Refusal()
-	}
+func attendJob(q *api.LimitJob) (scheduler.Command, error) {
 	i := slices.Index(attendances, q.Attendance)
 	if i < 0 {
 		return nil, fmt.Errorf("invalid attendance %.32q: use attended, detached or held", q.Attendance)

@@ -72,7 +72,7 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
-		difference{"arguments", len(old.FoldArgs) > 0 && len(asked.FoldArgs) > 0 && !maps.Equal(old.FoldArgs, asked.FoldArgs)}, // releases send none
+		difference{"arguments", len(old.FoldArgs) > 0 && len(asked.FoldArgs) > 0 && !maps.Equal(old.FoldArgs, asked.FoldArgs)}, // a stored job can lack them
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
 		difference{"place (--here)", !proto.Equal(old.Here, asked.Here)},
 		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles || old.KeepFailedFiles != asked.KeepFailedFiles},

@@ -35,7 +35,7 @@ func TestRemovedTaskLendsItsBodyToNoNewTask(t *testing.T) {
 		return body
 	}
 	old, asked := encode(&api.Work{Source: "1", Engine: "yaegi"}), encode(&api.Work{Source: "1"})
-	w := newJobWorld(t, 1, scheduler.NewestLevel)
+	w := newJobWorld(t, 1)
 	bodyOfSubmission := func() []byte {
 		c := &scheduler.Submit{ID: "row", Kind: scheduler.Run, Body: asked}
 		ReuseBodies(w.State, []*scheduler.Submit{c})

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -19,8 +18,8 @@ func deploymentOperation(c *api.Call) *Operation {
 	switch op := c.Op.(type) {
 	case *api.Call_Deploy:
 		shown := &api.GetDeployment{Pattern: op.Deploy.GetDeployment().GetPattern()}
-		return &Operation{Reply: getDeployment(shown, c.By), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-			return deploy(op.Deploy, s.Level)
+		return &Operation{Reply: getDeployment(shown, c.By), Command: func(*scheduler.State, int64) (scheduler.Command, error) {
+			return deploy(op.Deploy)
 		}}
 	case *api.Call_RemoveDeployment:
 		return removeDeployment(op.RemoveDeployment)
@@ -35,14 +34,7 @@ func deploymentOperation(c *api.Call) *Operation {
 }
 
 // deploy returns the command for a request. An error describes a mistake in the request.
-func deploy(q *api.Deploy, level uint64) (scheduler.Command, error) {
-	if !feature.Deployments.In(level) { // the command would stop the nodes of earlier releases
-		return nil, feature.Deployments.Refusal()
-	}
-	needsServices := len(q.GetOthers()) > 0 || q.GetWidens() != "" || q.GetDeployment().GetType() != "" || q.GetDeployment().GetSlots() != 0
-	if needsServices && !feature.Services.In(level) {
-		return nil, feature.Services.Refusal()
-	}
+func deploy(q *api.Deploy) (scheduler.Command, error) {
 	if len(q.GetOthers()) >= kinds.MaxServicePatterns {
 		return nil, fmt.Errorf("a service can have %d patterns", kinds.MaxServicePatterns)
 	}
@@ -56,9 +48,6 @@ func deploy(q *api.Deploy, level uint64) (scheduler.Command, error) {
 			return nil, err
 		}
 		c.Others = append(c.Others, *part)
-	}
-	if !feature.Services.In(level) {
-		c.Deployment.Commit = ""
 	}
 	return c, nil
 }
@@ -76,13 +65,12 @@ func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
 		return nil, err
 	}
 	o := task.Options
-	// An earlier worker would start a process for each namespace. It is also the only reader of plain twins.
-	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, feature.Methods.Level()), feature.Deployments.Level())
-	if v.Slots > 0 { // an earlier worker would run the calls in its ordinary slots, and keep returning the rest
-		needs = kinds.WithLevel(needs, feature.Services.Level())
+	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, methodLevel), deploymentLevel)
+	if v.Slots > 0 {
+		needs = kinds.WithLevel(needs, ownSlotsLevel)
 	}
 	if a := o.Attached; a != nil {
-		a.PlainShared = nil
+		a.PlainShared = nil // no worker reads a plain twin
 		if len(a.Program) == 1 {
 			needs = append(needs, kinds.ArchCapability(a.Program[0].Arch))
 		}
@@ -95,12 +83,9 @@ func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
 
 func removeDeployment(q *api.RemoveDeployment) *Operation {
 	reply := func(*scheduler.State) *api.Reply { return deploymentReply(&api.Deployment{Pattern: q.GetPattern()}) }
-	return &Operation{Reply: reply, Removes: true, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		if !feature.Deployments.In(s.Level) {
-			return nil, feature.Deployments.Refusal()
-		}
-		return &scheduler.RemoveDeployment{Pattern: q.GetPattern(), Force: q.GetForce()}, nil
-	}}
+	o := Change(&scheduler.RemoveDeployment{Pattern: q.GetPattern(), Force: q.GetForce()}, reply)
+	o.Removes = true
+	return o
 }
 
 func deploymentReply(v *api.Deployment) *api.Reply {
@@ -178,12 +163,12 @@ func callsMethod(s *api.Submit) bool {
 }
 
 // asDeployedCall returns the submission of a program if s has only the names of a namespace and of a method. So cells,
-// handlers and the clients of all releases can call a deployed method.
+// handlers and clients can call a deployed method.
 func asDeployedCall(s *api.Submit) *api.Submit {
 	if !callsMethod(s) || len(s.Attached.GetProgram()) > 0 {
 		return s
 	}
-	needs := kinds.WithLevel(s.Needs, feature.Methods.Level())
+	needs := kinds.WithLevel(s.Needs, methodLevel)
 	if s.Kind != "" && len(needs) == len(s.Needs) { // the usual call needs no copy
 		return s
 	}

@@ -54,28 +54,6 @@ func TestNamesAloneCallADeployedMethod(t *testing.T) {
 	}
 }
 
-// A node of level 7 stops at a command that it cannot read.
-func TestLevel7GetsNoFieldOfAService(t *testing.T) {
-	request := func() *api.Deploy {
-		return &api.Deploy{Deployment: &api.Deployment{Pattern: "a*", Program: &api.Submit{}, Commit: "abc"}}
-	}
-	if c, err := deploy(request(), scheduler.Deployments); err != nil || c.(*scheduler.Deploy).Deployment.Commit != "" {
-		t.Errorf("a request with a commit becomes %+v, %v", c, err)
-	}
-	for name, change := range map[string]func(*api.Deploy){
-		"type":   func(q *api.Deploy) { q.Deployment.Type = "A" },
-		"slots":  func(q *api.Deploy) { q.Deployment.Slots = 1 },
-		"widens": func(q *api.Deploy) { q.Widens = "ab*" },
-		"others": func(q *api.Deploy) { q.Others = []*api.Deploy{request()} },
-	} {
-		q := request()
-		change(q)
-		if _, err := deploy(q, scheduler.Deployments); err == nil {
-			t.Errorf("level 7 accepts the field %s", name)
-		}
-	}
-}
-
 func TestCallCannotChangeOrGuessAnArgument(t *testing.T) {
 	s, err := scheduler.Load(memoryRecords{})
 	if err != nil {
@@ -87,11 +65,11 @@ func TestCallCannotChangeOrGuessAnArgument(t *testing.T) {
 		Work:     &api.Work{Args: map[string]string{"password": "right"}},
 		Attached: &api.Attachments{Program: []*api.Executable{{Arch: "amd64", Content: &api.Manifest{Size: 4, Hashes: hash[:]}}}},
 	}
-	command, err := deploy(&api.Deploy{Deployment: &api.Deployment{Pattern: "a*", Program: program, Methods: []string{"A.Pay"}}}, scheduler.Deployments)
+	command, err := deploy(&api.Deploy{Deployment: &api.Deployment{Pattern: "a*", Program: program, Methods: []string{"A.Pay"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.Deployments}, &scheduler.Upload{Hash: hash, Bytes: code}, command} {
+	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.Upload{Hash: hash, Bytes: code}, command} {
 		if r := s.Step(c); r.Code != scheduler.OK {
 			t.Fatalf("%T: %s", c, r.Detail)
 		}

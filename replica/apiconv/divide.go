@@ -9,7 +9,6 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -40,12 +39,8 @@ func mayFail(c *scheduler.Complete) bool {
 // that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs, and
 // the parts of a batch that has yielded.
 func AddParts(s *scheduler.State, c *scheduler.Complete) {
-	if c.Yield != nil && !feature.Yields.In(s.Level) { // older nodes could not read the command
-		*c = scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Status: scheduler.Snoozed}
-		return
-	}
 	t := s.Task(c.Task)
-	if s.Level < scheduler.DividedTasks || t == nil || t.Job == "" || t.State != scheduler.Running {
+	if t == nil || t.Job == "" || t.State != scheduler.Running {
 		return
 	}
 	j := s.Job(t.Job)
@@ -53,7 +48,7 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 		addFoldFailure(s, j, t, c)
 		return
 	}
-	addFailedInputs(s, c)
+	addFailedInputs(c)
 	work, err := Work(t)
 	if err != nil || !work.Divisible || len(work.Inputs) < 2 || t.ID != mapTaskID(t.Job, work.First) {
 		return
@@ -111,9 +106,9 @@ func partOf(job string, work *api.Work) (scheduler.Part, error) {
 }
 
 // addFailedInputs names the failed inputs in a report whose other inputs have results.
-func addFailedInputs(s *scheduler.State, c *scheduler.Complete) {
+func addFailedInputs(c *scheduler.Complete) {
 	var o api.Outcome
-	if s.Level < scheduler.JobRules || c.Status == scheduler.Success || c.InputsDone == 0 || proto.Unmarshal(c.Outcome, &o) != nil {
+	if c.Status == scheduler.Success || c.InputsDone == 0 || proto.Unmarshal(c.Outcome, &o) != nil {
 		return
 	}
 	for _, f := range o.Failed[:min(len(o.Failed), batches.Large)] {

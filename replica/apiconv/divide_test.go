@@ -8,13 +8,12 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
 // newTrial returns a job without retries whose only task is a large batch, and a function that lets its attempt fail.
 func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(scheduler.Status, *api.Outcome)) {
-	w = newJobWorld(t, 1, feature.Trials.Level())
+	w = newJobWorld(t, 1)
 	work := &api.Work{Divisible: true}
 	for i := range inputs {
 		work.Inputs = append(work.Inputs, []byte(strconv.Itoa(i)))

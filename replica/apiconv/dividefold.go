@@ -3,13 +3,11 @@ package apiconv
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -37,7 +35,7 @@ func addFoldFailure(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecor
 // element is the task itself, with the last results.
 func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) (parts []scheduler.Part) {
 	from := s.Task(t.FoldOf)
-	if j == nil || from == nil || !mayDivideFold(s, j, t) {
+	if j == nil || from == nil || s.FoldIsGivenUp(t) {
 		return nil
 	}
 	first, indexes := foldedInputs(t, from)
@@ -56,14 +54,6 @@ func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) 
 	own := parts[len(parts)-1]
 	own.ID = t.ID
 	return slices.Insert(parts[:len(parts)-1], 0, own)
-}
-
-// mayDivideFold reports whether the farm divides a fold task that has failed.
-func mayDivideFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) bool {
-	if s.Level >= scheduler.ResumedFolds {
-		return !s.FoldIsGivenUp(t)
-	}
-	return feature.DividedFolds.In(s.Level) && strings.HasSuffix(t.ID, foldSuffix) && j.FoldFailed < batches.MaxFoldFailures
 }
 
 // nameFoldedInput gives the failure of a fold task the first input whose result that task folds.

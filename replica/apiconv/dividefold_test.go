@@ -5,15 +5,13 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
-	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
 // A fold skips only the results for which it fails, and keeps the order of the others. A retry folds the rest, each once.
 func TestFailedFoldCostsOnlyItsResult(t *testing.T) {
 	for seed := range seeds.Range(40, 400) {
-		w := newJobWorld(t, seed, feature.DividedFolds.Level())
+		w := newJobWorld(t, seed)
 		w.fatal, w.unfoldable = nil, map[uint64]bool{}
 		var want []uint64
 		for n := range w.inputs {
@@ -91,9 +89,9 @@ func TestRetriedTasksOfAMendedFold(t *testing.T) {
 
 // worldWithBadStart returns a job whose fold fails for the first results.
 func worldWithBadStart(t *testing.T, ordered bool, unfoldable, inputs uint64) *jobWorld {
-	w := newJobWorld(t, 1, scheduler.ResumedFolds)
+	w := newJobWorld(t, 1)
 	for seed := uint64(2); w.ordered != ordered; seed++ {
-		w = newJobWorld(t, seed, scheduler.ResumedFolds)
+		w = newJobWorld(t, seed)
 	}
 	w.inputs, w.bad, w.fatal, w.unfoldable = inputs, nil, nil, map[uint64]bool{}
 	for n := range unfoldable {
@@ -120,23 +118,10 @@ func TestTotalAfterManyFailedFolds(t *testing.T) {
 	}
 }
 
-func TestFoldThatAlwaysFails(t *testing.T) {
-	for level, further := range map[uint64]uint64{feature.DividedFolds.Level() - 1: 0, feature.DividedFolds.Level(): batches.MaxFoldFailures} {
-		w := newJobWorld(t, 1, level)
-		w.inputs, w.bad, w.fatal, w.unfoldable = 4*batches.MaxFoldFailures, nil, nil, map[uint64]bool{}
-		for n := range w.inputs {
-			w.unfoldable[n] = true
-		}
-		w.finish()
-		if j := w.Job("j"); j.Finished == 0 || j.Folds > j.Total+further {
-			t.Errorf("level %d: %d fold tasks for %d batches", level, j.Folds, j.Total)
-		}
-	}
-}
-
-// At level 9, the results can go while the retry of their fold waits.
+// A farm of release 0.9 could remove the results while the retry of their fold waited.
 func TestFoldWithoutResultsNamesTheCause(t *testing.T) {
-	w := newJobWorld(t, 1, 9)
+	const levelOfRelease = 9
+	w := newJobWorldAt(t, 1, levelOfRelease)
 	end := func(id string, status scheduler.Status, done uint64) {
 		x := w.Task(id)
 		c := &scheduler.Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Epoch: x.Epoch,
@@ -151,6 +136,7 @@ func TestFoldWithoutResultsNamesTheCause(t *testing.T) {
 	end("a/fold", scheduler.Permanent, 0)
 	w.Step(&scheduler.Replace{Job: "k", Round: 1, Task: "a/fold", Last: true, Items: []scheduler.Replacement{{ID: "a/fold/r1"}}})
 	w.Step(&scheduler.RemoveTask{ID: "a"})
+	w.Step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 	end("a/fold/r1", scheduler.Permanent, 0)
 
 	const want = "the results of task a are no longer kept, so the fold lacks them"

@@ -5,19 +5,17 @@ import (
 
 	"farm/api"
 	"farm/internal/work/engines"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 
-// withEngineNeed keeps a submission with a default engine away from earlier workers, which would
-// ignore that engine and use the vm.
+// withEngineNeed adds the need of engineLevel to a submission with a default engine.
 func withEngineNeed(s *api.Submit) *api.Submit {
 	if s.Work.DefaultEngine == "" {
 		return s
 	}
 	needy := proto.CloneOf(s)
-	needy.Needs = kinds.WithLevel(s.Needs, feature.DefaultEngine.Level())
+	needy.Needs = kinds.WithLevel(s.Needs, engineLevel)
 	return needy
 }
 

@@ -7,7 +7,7 @@ import (
 	"farm/api"
 )
 
-func TestDefaultEngineNeedsWorkersOfItsLevel(t *testing.T) {
+func TestDefaultEngineKeepsItsStoredNeed(t *testing.T) {
 	for engine, want := range map[string][]string{"": nil, "yaegi": {"level:10"}} {
 		c, err := Submit(&api.Submit{Id: "a", Work: &api.Work{Source: "1", DefaultEngine: engine}})
 		if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -31,12 +30,7 @@ func AddFingerprint(s *scheduler.State, c *scheduler.Submit, q *api.Submit) erro
 
 func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*scheduler.WorkFingerprint, error) {
 	job, w := s.Job(c.Job), q.Work
-	switch {
-	case s.Level < scheduler.ReusedResults:
-		return nil, feature.Reuse.Refusal()
-	case s.Level < scheduler.NamedFiles && hasReuseTerms(q):
-		return nil, feature.NamedFiles.Refusal()
-	case !c.CanReuse() || !w.Divisible || job == nil:
+	if !c.CanReuse() || !w.Divisible || job == nil {
 		return nil, errors.New("only a program or command with one input of a map can reuse a result")
 	}
 	var spec api.JobSpec
@@ -67,11 +61,6 @@ func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*sch
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(&api.Assign{Work: work, Spec: comparedSpec(&spec, k)})
 	f.Sum = chunk.HashOf(b)
 	return f, err
-}
-
-// hasReuseTerms reports whether a submission has a field that needs the level scheduler.NamedFiles.
-func hasReuseTerms(q *api.Submit) bool {
-	return reuseTerms(q) != (scheduler.ReuseTerms{}) || len(q.Work.GetPurpose()) > 0
 }
 
 func reuseTerms(q *api.Submit) scheduler.ReuseTerms {

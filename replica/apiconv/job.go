@@ -14,7 +14,6 @@ import (
 	"farm/internal/resources"
 	"farm/internal/taskopts/batches"
 	"farm/internal/wire/bulk"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -240,23 +239,17 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over 
 	switch {
 	case j == nil:
 		return nil, true, Failure(api.Code_NOT_FOUND, "there is no job %s", q.Id).Error
-	case (q.Cpus != 0 || q.Memory != 0) && s.Level < scheduler.Resources:
-		return nil, true, Failure(api.Code_INVALID, "%v", feature.Resources.Refusal()).Error
 	case (resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}).Check() != nil:
 		return nil, true, Failure(api.Code_INVALID, "%v", resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}.Check()).Error
-	case q.Timeout != 0 && s.Level < scheduler.ContinuedRetries:
-		return nil, true, Failure(api.Code_INVALID, "%v", feature.RetryTimeout.Refusal()).Error
 	case q.Timeout < 0:
 		return nil, true, Failure(api.Code_INVALID, "the timeout %v is negative", time.Duration(q.Timeout)).Error
 	case q.Round <= j.Round: // the request repeats or continues a round
-	case j.Cancelled && s.Level < scheduler.WholeJobs:
-		return nil, true, Failure(api.Code_CONFLICT, "%s", text.JobNeedsLevel(j.ID)).Error
 	case j.LacksEnd() && !q.Resume:
 		return nil, true, Failure(api.Code_CONFLICT, "%s", incomplete(j)).Error
 	case j.Cancelled || j.Resuming:
 		steps = append(steps, &scheduler.Replace{Job: q.Id, Round: q.Round})
 		for _, t := range s.CancelledFolds(j) {
-			steps = append(steps, raiseTimeout(s, q, t, withoutItems(q, t)))
+			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
 		}
 		return steps, false, nil
 	case q.Resume:
@@ -267,18 +260,18 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over 
 		// A task with dependencies is replaced, because it cannot always wait for them again.
 		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
 		if asItIs || s.OnlyUnfolded(t) {
-			steps = append(steps, raiseTimeout(s, q, t, withoutItems(q, t)))
+			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
 			continue
 		}
 		commands, err := ReplaceCommands(q, t)
 		if err != nil {
 			return nil, true, Failure(api.Code_INVALID, "%v", err).Error
 		}
-		if s.Level >= scheduler.ContinuedRetries && s.HasCheckpoint(t.ID) {
+		if s.HasCheckpoint(t.ID) {
 			keepCheckpoints(commands, t)
 		}
 		for _, c := range commands {
-			steps = append(steps, raiseTimeout(s, q, t, c))
+			steps = append(steps, raiseTimeout(q, t, c))
 		}
 	}
 	return steps, over, nil

@@ -55,7 +55,12 @@ type jobWorld struct {
 	started    []uint64        // inputs in the order of their runs
 }
 
-func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
+func newJobWorld(t *testing.T, seed uint64) *jobWorld {
+	return newJobWorldAt(t, seed, scheduler.NewestLevel)
+}
+
+// newJobWorldAt begins at any level, for tests of the records that an old release has written.
+func newJobWorldAt(t *testing.T, seed, level uint64) *jobWorld {
 	w := &jobWorld{T: t, incarnation: 1, rnd: rand.New(rand.NewPCG(seed, 0)), records: memoryRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
 	w.runs = map[uint64]int{}
 	w.inputs, w.ordered = 1+w.rnd.Uint64N(40), w.rnd.IntN(3) > 0
@@ -68,6 +73,9 @@ func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
 	w.do(&scheduler.OpenJob{ID: "j", Fold: "f", Ordered: w.ordered})
 	return w
 }
+
+// isOld reports whether the world plays release 0.2, which neither counts the inputs of a job nor divides tasks.
+func (w *jobWorld) isOld() bool { return w.Level < scheduler.FloorLevel }
 
 func (w *jobWorld) load() {
 	var err error
@@ -107,8 +115,11 @@ func (w *jobWorld) submit() {
 		return
 	}
 	if w.sent == w.inputs {
-		j := w.Job("j")
-		c, _ := sealJob(&api.SealJob{Id: "j", Total: j.Total, Inputs: w.sent}).Command(w.State, 0)
+		q := &api.SealJob{Id: "j", Total: w.Job("j").Total}
+		if !w.isOld() {
+			q.Inputs = w.sent
+		}
+		c, _ := sealJob(q).Command(w.State, 0)
 		w.do(c)
 		return
 	}
@@ -118,7 +129,9 @@ func (w *jobWorld) submit() {
 		w.sent++
 	}
 	c, _ := Submit(&api.Submit{Id: mapTaskID("j", work.First), Job: "j", Work: work})
-	AddMapSpan(w.State, c, work)
+	if w.ordered || !w.isOld() {
+		AddMapSpan(w.State, c, work)
+	}
 	if r := w.do(c); r.Code != scheduler.OK {
 		w.Fatal(r)
 	}
@@ -144,7 +157,7 @@ func (w *jobWorld) work() bool {
 	default:
 		w.call(t, c)
 	}
-	if MayDivide(c) {
+	if MayDivide(c) && !w.isOld() {
 		AddParts(w.State, c)
 	}
 	if r := w.do(c); r.Code != scheduler.OK {
@@ -202,7 +215,7 @@ func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
 	}
 	for i := range work.Inputs {
 		n := work.First + uint64(i)
-		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || w.Level < scheduler.DividedTasks && c.Status != scheduler.Success
+		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || w.isOld() && c.Status != scheduler.Success
 	}
 	c.Outcome, _ = proto.Marshal(o)
 }
@@ -258,19 +271,26 @@ func (w *jobWorld) play(steps int) {
 }
 
 // A job succeeds only if each input has a result, whatever is cancelled, retried and divided, also if
-// it began at level 2. It can always be continued, and it folds each result once and in order.
+// release 0.2 began it. It can always be continued, and it folds each result once and in order.
 func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
 	for seed := range seeds.Range(40, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			w := newJobWorld(t, seed, 2+min(seed%4, 1))
-			if w.Level == 2 {
+			const levelOfRelease = 2
+			level := uint64(scheduler.NewestLevel)
+			if seed%4 == 0 {
+				level = levelOfRelease
+			}
+			w := newJobWorldAt(t, seed, level)
+			if w.isOld() {
 				for range w.rnd.IntN(20) {
 					w.submit()
 					w.work()
 				}
 				w.do(&scheduler.CancelJob{ID: "j"})
-				w.play(w.rnd.IntN(10))
-				w.do(&scheduler.RaiseLevel{Level: 3})
+				for range w.rnd.IntN(5) {
+					w.work()
+				}
+				w.do(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 			}
 			w.play(w.rnd.IntN(150))
 			w.bad, w.fatal = nil, nil
@@ -294,7 +314,7 @@ func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
 // Whatever the batches are, only the inputs fail that would fail alone.
 func TestDividedTasksFailAlone(t *testing.T) {
 	for seed := range seeds.Range(20, 100) {
-		w := newJobWorld(t, seed, scheduler.DividedTasks)
+		w := newJobWorld(t, seed)
 		w.finish()
 		want, got := maps.Clone(w.bad), map[uint64]bool{}
 		maps.Copy(want, w.fatal)
@@ -309,7 +329,7 @@ func TestDividedTasksFailAlone(t *testing.T) {
 
 // A result that expires between the cancellation and the retry of its job is missing in the fold.
 func TestJobWithExpiredResultFails(t *testing.T) {
-	w := newJobWorld(t, 0, scheduler.WholeJobs)
+	w := newJobWorld(t, 0)
 	w.inputs, w.sent, w.bad, w.fatal = 1, 1, nil, nil
 	c, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Keep: 1e9, Work: &api.Work{Inputs: [][]byte{[]byte("0")}}})
 	w.do(c)

@@ -10,8 +10,8 @@ import (
 )
 
 // raiseTimeout adds the least timeout of a request to a step that retries t, if t has a lower one. It returns the step.
-func raiseTimeout(s *scheduler.State, q *api.RetryJob, t *scheduler.TaskRecord, step *scheduler.Replace) *scheduler.Replace {
-	if s.Level < scheduler.RaisedLimits || t.Kind != scheduler.Run {
+func raiseTimeout(q *api.RetryJob, t *scheduler.TaskRecord, step *scheduler.Replace) *scheduler.Replace {
+	if t.Kind != scheduler.Run {
 		return step
 	}
 	limit := taskopts.TimeLimit(time.Duration(t.Timeout), kindOf(t.Options).Name == kinds.Command)

@@ -9,13 +9,12 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
 // addJournal adds the output, values and files of a loop's rounds. The query can be nil.
 func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.JournalQuery) {
-	if v.Rounds == 0 || !feature.LoopJournals.In(s.Level) {
+	if v.Rounds == 0 {
 		return
 	}
 	j := s.Journal(v.Id, token, scheduler.JournalQuery{
@@ -85,11 +84,8 @@ func listFinishedLoops(by string) View {
 }
 
 // receiveFiles returns the command for ChangeStep_RECEIVE.
-func receiveFiles(s *scheduler.State, q *api.ChangeStep) (scheduler.Command, error) {
-	if !feature.ReceivedFiles.In(s.Level) { // the command would stop the nodes of earlier releases
-		return nil, feature.ReceivedFiles.Refusal()
-	}
-	return &scheduler.ReceiveFiles{Loop: q.GetId(), Journal: string(q.GetJournal()), NextBundle: q.GetNextBundle()}, nil
+func receiveFiles(q *api.ChangeStep) scheduler.Command {
+	return &scheduler.ReceiveFiles{Loop: q.GetId(), Journal: string(q.GetJournal()), NextBundle: q.GetNextBundle()}
 }
 
 func addSeries(v *api.LoopJournal, j *scheduler.Journal) {

@@ -9,7 +9,6 @@ import (
 	"farm/api"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
@@ -29,7 +28,7 @@ func checkKind(s *api.Submit) error {
 	w := s.Work
 	k := kinds.Of(s.Kind, w.Handler)
 	attached := attachedParts(s.Attached)
-	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(scheduler.LargeMessages)) {
+	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(largeMessageLevel)) {
 		attached = 0 // the scheduler checks that they are only the arguments
 	}
 	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
@@ -63,8 +62,6 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 		return checkMethod(s)
 	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
 		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
-	case w.KeepFailedFiles && !slices.Contains(s.Needs, kinds.LevelCapability(scheduler.AccountedFiles)):
-		return fmt.Errorf("a task that keeps the files of a failure must need %s", kinds.LevelCapability(scheduler.AccountedFiles))
 	case len(w.Folders) > argv.MaxFolders:
 		return fmt.Errorf("the task names %d folders, the limit is %d", len(w.Folders), argv.MaxFolders)
 	case !k.Has(kinds.Executables):
@@ -79,7 +76,7 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 
 // checkMethod is checkProcess for a program with a namespace.
 func checkMethod(s *api.Submit) error {
-	w, need := s.Work, kinds.LevelCapability(scheduler.Methods)
+	w, need := s.Work, kinds.LevelCapability(methodLevel)
 	calls := len(w.Inputs)
 	if w.IsMessage {
 		calls = 1
@@ -87,7 +84,7 @@ func checkMethod(s *api.Submit) error {
 	switch err := kinds.CheckMethod(w.Call, s.Job, calls); {
 	case err != nil:
 		return err
-	case !slices.Contains(s.Needs, need): // an earlier worker would ignore the namespace
+	case !slices.Contains(s.Needs, need):
 		return fmt.Errorf("a task that calls a method must need %s", need)
 	case len(w.Argv) > 0, s.Reuse, w.ReadAt != 0, !w.IsMessage && s.Attached.GetInput() != nil:
 		return errors.New("the call of a method has no command line, no input files, no reused result and no earlier state")
@@ -114,17 +111,10 @@ func checkJobKind(spec *api.JobSpec, level uint64) error {
 	switch err := k.CheckLevel(level); {
 	case err != nil:
 		return err
-	case spec.Attached.GetPlainShared() != nil && level < scheduler.PlainBundles:
-		return scheduler.ErrPlainBundles
-	case spec.Here != nil && level < scheduler.ClientFolders:
-		return feature.Here.Refusal()
 	case spec.Here != nil && k.Name != kinds.Command:
 		return errors.New("only commands can run in the folder of their client")
 	case spec.Here != nil:
 		return cmp.Or(here.Check(spec.Here), k.Check(parts))
-	case k.Name == kinds.Cell && spec.Handler == "":
-	case level < scheduler.StatedKinds:
-		return fmt.Errorf("a job of the kind %s needs feature level %d, but the farm has level %d: upgrade all nodes", k.Name, scheduler.StatedKinds, level)
 	case spec.Handler != "" && !scheduler.ValidName(spec.Handler):
 		return names.Name.Check("handler name", spec.Handler)
 	}

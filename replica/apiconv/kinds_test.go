@@ -43,11 +43,10 @@ func TestMistakesInProgramsAndCommands(t *testing.T) {
 	}
 }
 
-// A node of an earlier release could not read the command.
-func TestJobsWithAttachmentsNeedTheirLevel(t *testing.T) {
+func TestJobsOfCellsAndHandlersHaveNoAttachments(t *testing.T) {
 	shared := &api.Attachments{Shared: &api.Manifest{Size: 1, Hashes: make([]byte, 32)}}
-	for _, spec := range []*api.JobSpec{{Attached: shared}, {Handler: "h", Attached: shared}, {Kind: "command", Argv: []string{"a"}}} {
-		if checkJobKind(spec, scheduler.StatedKinds-1) == nil {
+	for _, spec := range []*api.JobSpec{{Attached: shared}, {Handler: "h", Attached: shared}} {
+		if checkJobKind(spec, scheduler.NewestLevel) == nil {
 			t.Errorf("%v is accepted", spec)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestLossesAreShown(t *testing.T) {
-	w := newJobWorld(t, 1, scheduler.NewestLevel)
+	w := newJobWorld(t, 1)
 	submit, err := Submit(&api.Submit{Id: "t", Needs: []string{"label:a=b"}, FailAfterLosses: 2, Work: &api.Work{Source: "1"}})
 	if err != nil {
 		t.Fatal(err)

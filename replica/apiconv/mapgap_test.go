@@ -11,9 +11,9 @@ import (
 	"farm/scheduler"
 )
 
-// Level 9 deletes a removed batch, so the search needs two requests.
+// A farm of release 0.9 has deleted a removed batch, so the search needs two requests.
 func TestSearchCrossesALongGap(t *testing.T) {
-	const last = maxGapProbes + 10
+	const last, levelOfRelease = maxGapProbes + 10, 9
 	s, err := scheduler.Load(memoryRecords{})
 	if err != nil {
 		t.Fatal(err)
@@ -23,8 +23,8 @@ func TestSearchCrossesALongGap(t *testing.T) {
 		return &scheduler.Submit{ID: mapTaskID("j", first), Job: "j", Kind: scheduler.Run, Body: body, Inputs: inputs,
 			Options: &scheduler.TaskOptions{Span: scheduler.Span{First: first, Count: inputs}}}
 	}
-	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: 9}, &scheduler.OpenJob{ID: "j"}, batch(0, last), batch(last, 1),
-		batch(last+2, 1), &scheduler.Cancel{ID: "j.0"}, &scheduler.RemoveTask{ID: "j.0"}} {
+	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: levelOfRelease}, &scheduler.OpenJob{ID: "j"}, batch(0, last), batch(last, 1),
+		batch(last+2, 1), &scheduler.Cancel{ID: "j.0"}, &scheduler.RemoveTask{ID: "j.0"}, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}} {
 		if r := s.Step(c); r.Code != scheduler.OK {
 			t.Fatalf("%T: %+v", c, r)
 		}

@@ -3,7 +3,6 @@ package apiconv
 import (
 	"farm/api"
 	"farm/internal/base/text"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -16,9 +15,6 @@ const (
 // listMessages returns a view of the messages that are due or have failed, for the token with the given ID.
 func listMessages(q *api.ListMessages, by string) View {
 	return func(s *scheduler.State) *api.Reply {
-		if !feature.StepMessages.In(s.Level) {
-			return Failure(api.Code_INVALID, "%v", feature.StepMessages.Refusal())
-		}
 		if len(q.GetOrigins())+len(q.GetNamespaces()) > MaxListed {
 			return Failure(api.Code_LIMIT, "one request can ask for the messages of %d tasks or namespaces", MaxListed)
 		}

@@ -9,7 +9,6 @@ import (
 	"farm/api"
 	"farm/internal/command/here"
 	"farm/internal/nsimport"
-	"farm/internal/work/feature"
 	"farm/internal/work/group"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
@@ -246,8 +245,8 @@ func openJob(q *api.OpenJob) *Operation {
 		if c.Body, err = proto.Marshal(spec); err != nil {
 			return nil, fmt.Errorf("cannot encode the job: %w", err)
 		}
-		c.Ordered = c.Fold != "" && !q.Spec.FoldAnyOrder && s.Level >= scheduler.OrderedFolds
-		if c.Fold != "" && s.Level >= scheduler.GuardedFolds {
+		c.Ordered = c.Fold != "" && !q.Spec.FoldAnyOrder
+		if c.Fold != "" {
 			c.Guarded, c.Variables = true, nsimport.Variables(spec.Source)
 		}
 		return c, nil
@@ -265,27 +264,15 @@ func openJob(q *api.OpenJob) *Operation {
 }
 
 func sealJob(q *api.SealJob) *Operation {
-	return &Operation{Reply: ShowJob(q.Id), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		c := &scheduler.SealJob{ID: q.Id, Total: q.Total}
-		if s.Level >= scheduler.WholeJobs {
-			c.Inputs = q.Inputs
-		}
-		return c, nil
-	}}
+	return Change(&scheduler.SealJob{ID: q.Id, Total: q.Total, Inputs: q.Inputs}, ShowJob(q.Id))
 }
 
 func limitJob(q *api.LimitJob) *Operation {
 	return &Operation{Reply: ShowJob(q.GetId()), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		if s.Level < scheduler.JobLimits { // the command would stop the nodes of earlier releases
-			return nil, feature.Concurrency.Refusal()
-		}
 		if q.GetAttendance() != "" {
-			return attendJob(s, q)
+			return attendJob(q)
 		}
 		if q != nil && q.LeastRetries != nil {
-			if s.Level < scheduler.RaisedRetries {
-				return nil, feature.RaisedRetries.Refusal()
-			}
 			return &scheduler.RaiseRetries{ID: q.Id, Retries: *q.LeastRetries}, nil
 		}
 		if q != nil && q.Speculate != nil {
@@ -301,12 +288,7 @@ func limitJob(q *api.LimitJob) *Operation {
 // RemoveJob returns the operation that begins the removal of a job. Its reply is due when State.BeingRemoved is false.
 func RemoveJob(id string) *Operation {
 	reply := func(*scheduler.State) *api.Reply { return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id}}} }
-	return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		if s.Level < scheduler.RemovedJobs { // the command would stop the nodes of earlier releases
-			return nil, feature.JobRemoval.Refusal()
-		}
-		return &scheduler.RemoveJob{ID: id}, nil
-	}}
+	return Change(&scheduler.RemoveJob{ID: id}, reply)
 }
 
 func listFailures(q *api.ListFailures) View {
@@ -322,13 +304,7 @@ func listFailures(q *api.ListFailures) View {
 // ---- queues and schedules ----
 
 func unpause() *Operation {
-	nothing := func(*scheduler.State) *api.Reply { return &api.Reply{} }
-	return &Operation{Reply: nothing, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		if !feature.PausedRestores.In(s.Level) { // the command would stop the nodes of earlier releases
-			return nil, feature.PausedRestores.Refusal()
-		}
-		return &scheduler.EndPause{}, nil
-	}}
+	return Change(&scheduler.EndPause{}, func(*scheduler.State) *api.Reply { return &api.Reply{} })
 }
 
 func listQueues(name string) View {

@@ -2,7 +2,6 @@ package apiconv
 
 import (
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -14,10 +13,5 @@ func keepReceipt(q *api.Receipt, token string) *Operation {
 	if q.GetNote() == "" {
 		return &Operation{Reply: reply}
 	}
-	return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		if s.Level < scheduler.Receipts { // the command would stop the nodes of earlier releases
-			return nil, feature.Receipts.Refusal()
-		}
-		return &scheduler.KeepReceipt{Key: q.Key, Note: q.Note}, nil
-	}}
+	return Change(&scheduler.KeepReceipt{Key: q.Key, Note: q.Note}, reply)
 }

@@ -42,11 +42,8 @@ func amounts(a resources.Amounts) *api.Resources {
 // maxLifetime is the longest lifetime that the state records, in nanoseconds. It exceeds every duration.
 const maxLifetime = 10 * scheduler.MaxAhead
 
-// Offer returns the offer in a Hello that has arrived at logTime. Below the feature level Resources there is none.
+// Offer returns the offer in a Hello that has arrived at logTime.
 func Offer(h *api.Hello, level uint64, logTime int64) (o scheduler.Offer) {
-	if level < scheduler.Resources {
-		return o
-	}
 	o.Amounts = resources.Of(h.Offers)
 	if h.Lifetime != 0 {
 		o.Ends = max(logTime+min(max(h.Lifetime, 0), maxLifetime), 1)

@@ -9,7 +9,7 @@ import (
 
 // newSerialJob returns a job with a concurrency of 1 and all its inputs. Each even input is slow.
 func newSerialJob(t *testing.T, inputs uint64) *jobWorld {
-	w := newJobWorld(t, 1, scheduler.NewestLevel)
+	w := newJobWorld(t, 1)
 	w.inputs, w.bad, w.fatal, w.slow = inputs, map[uint64]bool{}, nil, map[uint64]bool{}
 	for n := range inputs {
 		w.slow[n] = n%2 == 0

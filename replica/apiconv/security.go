@@ -24,26 +24,11 @@ func securityOperation(c *api.Call) *Operation {
 		o.Removes = true
 		return o
 	case *api.Call_HandOverToken:
-		return &Operation{Reply: nothing, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-			if s.Level < scheduler.InheritedWork { // older nodes could not read the command
-				return nil, fmt.Errorf("handing over a token needs feature level %d: upgrade all nodes", scheduler.InheritedWork)
-			}
-			return &scheduler.HandOverToken{From: op.HandOverToken.GetFrom(), To: op.HandOverToken.GetTo()}, nil
-		}}
+		return Change(&scheduler.HandOverToken{From: op.HandOverToken.GetFrom(), To: op.HandOverToken.GetTo()}, nothing)
 	case *api.Call_RenewToken:
-		return &Operation{Reply: nothing, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-			if s.Level < scheduler.RenewedTokens { // older nodes could not read the command
-				return nil, fmt.Errorf("renewing a token needs feature level %d: upgrade all nodes", scheduler.RenewedTokens)
-			}
-			return &scheduler.RenewToken{ID: op.RenewToken.GetId()}, nil
-		}}
+		return Change(&scheduler.RenewToken{ID: op.RenewToken.GetId()}, nothing)
 	case *api.Call_ConfirmBackup:
-		return &Operation{Reply: nothing, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-			if s.Level < scheduler.ConfirmedBackups { // older nodes could not read the command
-				return nil, fmt.Errorf("the date of a backup needs feature level %d", scheduler.ConfirmedBackups)
-			}
-			return &scheduler.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, nil
-		}}
+		return Change(&scheduler.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, nothing)
 	case *api.Call_ReadAudit:
 		return &Operation{Reply: readAudit(op.ReadAudit.GetAfter())}
 	case *api.Call_Enroll:

@@ -8,14 +8,14 @@ import (
 	"farm/scheduler"
 )
 
-func TestOnlySlotsKeepADeploymentFromWorkersOfLevel7(t *testing.T) {
-	for slots, want := range []bool{false, true} {
+func TestDeploymentKeepsItsStoredNeeds(t *testing.T) {
+	for slots, want := range [][]string{{"kind:program", "level:6", "level:7"}, {"kind:program", "level:6", "level:7", "level:8"}} {
 		d := &api.Deployment{Pattern: "a*", Program: &api.Submit{}, Slots: uint32(slots)}
-		c, err := deploy(&api.Deploy{Deployment: d}, scheduler.NewestLevel)
+		c, err := deploy(&api.Deploy{Deployment: d})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if needs := c.(*scheduler.Deploy).Deployment.Needs; slices.Contains(needs, "level:8") != want {
+		if needs := c.(*scheduler.Deploy).Deployment.Needs; !slices.Equal(needs, want) {
 			t.Errorf("a deployment with %d slots needs %v", slots, needs)
 		}
 	}

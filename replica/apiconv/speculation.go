@@ -5,15 +5,12 @@ import (
 
 	"farm/api"
 	"farm/internal/command/here"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
 // speculateJob returns the command that turns the second attempts of a job on or off.
 func speculateJob(s *scheduler.State, id string, on bool) (scheduler.Command, error) {
 	switch {
-	case s.Level < scheduler.Speculation: // the command would stop the nodes of earlier releases
-		return nil, feature.Speculation.Refusal()
 	case !on:
 		return &scheduler.SpeculateJob{ID: id, Mode: scheduler.SpeculateNever}, nil
 	case runsHere(s.Job(id)):

@@ -10,7 +10,6 @@ import (
 
 	"farm/api"
 	"farm/internal/base/text"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -27,24 +26,24 @@ func stepOperation(c *api.Call) *Operation {
 	switch op := c.Op.(type) {
 	case *api.Call_OpenStep:
 		q := op.OpenStep
-		return stepChange(showStep(&api.GetStep{Id: q.GetId(), Details: q.GetDetails()}, c.By), func(s *scheduler.State) (scheduler.Command, error) {
+		reply := showStep(&api.GetStep{Id: q.GetId(), Details: q.GetDetails()}, c.By)
+		return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
 			return openStep(s, q, c.By)
-		})
+		}}
 	case *api.Call_ChangeStep:
 		id, change := op.ChangeStep.GetId(), op.ChangeStep.GetChange()
 		needsDetails := change != api.ChangeStep_SEAL && change != api.ChangeStep_INTERRUPT && change != api.ChangeStep_RECEIVE
 		reply := showStep(&api.GetStep{Id: id, Details: needsDetails}, c.By)
-		o := stepChange(reply, func(s *scheduler.State) (scheduler.Command, error) {
+		command := func(s *scheduler.State, _ int64) (scheduler.Command, error) {
 			switch change {
 			case api.ChangeStep_RESUME:
 				return retryLoop(s, id, c.By)
 			case api.ChangeStep_RECEIVE:
-				return receiveFiles(s, op.ChangeStep)
+				return receiveFiles(op.ChangeStep), nil
 			}
 			return &scheduler.ChangeStep{ID: id, Change: stepChanges[change]}, nil
-		})
-		o.Removes = change == api.ChangeStep_REMOVE
-		return o
+		}
+		return &Operation{Reply: reply, Command: command, Removes: change == api.ChangeStep_REMOVE}
 	case *api.Call_GetStep:
 		return &Operation{Reply: showStep(op.GetStep, c.By)}
 	case *api.Call_ListLoops:
@@ -66,21 +65,9 @@ var stepChanges = map[api.ChangeStep_Change]scheduler.StepChange{
 	api.ChangeStep_SKIP:      scheduler.SkipMessage,
 }
 
-func stepChange(reply View, command func(*scheduler.State) (scheduler.Command, error)) *Operation {
-	return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
-		if !feature.RecordedSteps.In(s.Level) { // the command would stop the nodes of earlier releases
-			return nil, feature.RecordedSteps.Refusal()
-		}
-		return command(s)
-	}}
-}
-
 func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.OpenStep, err error) {
 	c = &scheduler.OpenStep{ID: q.GetId(), Group: q.GetNamespaces(), Watched: q.GetMessages(), Resume: q.GetResume(), Rounds: q.GetRounds()}
 	c.StoreEvery = q.GetStoreEvery()
-	if c.StoreEvery != 0 && !feature.StoreEvery.In(s.Level) { // the command would stop the nodes of earlier releases
-		return nil, feature.StoreEvery.Refusal()
-	}
 	task := q.GetTask()
 	if task == nil {
 		return c, nil

@@ -51,27 +51,11 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	return c, nil
 }
 
-// AddSpan adds the positions of the task's inputs to the command, if its job folds results in the order of the
-// inputs. j is the job of the task, or nil.
-func AddSpan(c *scheduler.Submit, work *api.Work, j *scheduler.Job) {
-	if j != nil && j.Ordered {
-		setSpan(c, work)
-	}
-}
-
-// AddMapSpan is like AddSpan, but from the level JobRules it adds the positions to the task of any map.
+// AddMapSpan adds the positions of the task's inputs to the command, if the task belongs to a map,
+// or if its job folds results in the order of the inputs.
 func AddMapSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
-	j := s.Job(c.Job)
-	if j != nil && s.Level >= scheduler.JobRules && strings.HasPrefix(c.ID, c.Job) {
-		setSpan(c, work)
-		return
-	}
-	AddSpan(c, work, j)
-}
-
-func setSpan(c *scheduler.Submit, work *api.Work) {
-	n := len(mapInputs(work))
-	if n == 0 {
+	j, n := s.Job(c.Job), len(mapInputs(work))
+	if j == nil || n == 0 || !j.Ordered && !strings.HasPrefix(c.ID, c.Job) {
 		return
 	}
 	if c.Options == nil {

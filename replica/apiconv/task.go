@@ -77,8 +77,8 @@ func Cautions(s *scheduler.State, t *scheduler.TaskRecord, now int64) *api.Cauti
 	return c
 }
 
-// forbidsRetry reports whether a handler has failed through tasks.DoNotRetry. The workers of all
-// releases report that as a permanent failure. A handler has only one other permanent failure: a result
+// forbidsRetry reports whether a handler has failed through tasks.DoNotRetry. Workers
+// report that as a permanent failure. A handler has only one other permanent failure: a result
 // that exceeds its limit.
 func forbidsRetry(t *scheduler.TaskRecord) bool {
 	var o api.Outcome

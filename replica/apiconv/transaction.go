@@ -23,12 +23,6 @@ func Communicates(c *api.Call) bool {
 		nsimport.Communicates(c.GetPutSchedule().GetSchedule().GetTask().GetWork().GetSource())
 }
 
-// ReportCommunicates reports whether the report of an attempt needs the level scheduler.Transactions.
-func ReportCommunicates(c *api.Complete) bool {
-	return c.Access != nil || c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE ||
-		slices.ContainsFunc(c.Submits, func(s *api.Submit) bool { return nsimport.Communicates(s.GetWork().GetSource()) })
-}
-
 // sharingOf returns the namespaces that a cell imports, or nil. Only assignments count as writes.
 func sharingOf(source string) *scheduler.Sharing {
 	specs := nsimport.ListWithWrites(source)

@@ -10,7 +10,6 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/seeds"
-	"farm/internal/taskopts/batches"
 	"farm/scheduler"
 )
 
@@ -35,7 +34,7 @@ func (w *jobWorld) runToItsEnd() {
 // The oracle is a loop over the inputs without a folded result, which ends at the limit of failures. It has no batches.
 func TestContinuedFoldFollowsALoop(t *testing.T) {
 	for seed := range seeds.Range(60, 600) {
-		w := newJobWorld(t, seed, scheduler.ResumedFolds)
+		w := newJobWorld(t, seed)
 		if !w.ordered {
 			continue
 		}
@@ -101,7 +100,7 @@ func (w *jobWorld) loop(folded []uint64, limit int) []uint64 {
 // A job says that its fold is out of order exactly if it is, whatever is cancelled, retried and divided.
 func TestJobKnowsTheOrderOfItsFold(t *testing.T) {
 	for seed := range seeds.Range(60, 600) {
-		w := newJobWorld(t, seed, scheduler.ResumedFolds)
+		w := newJobWorld(t, seed)
 		w.unfoldable = map[uint64]bool{w.rnd.Uint64N(2 * w.inputs): true}
 		w.play(w.rnd.IntN(150))
 		w.bad, w.fatal, w.unfoldable = nil, nil, nil
@@ -118,8 +117,8 @@ func TestJobKnowsTheOrderOfItsFold(t *testing.T) {
 
 // However often a fold fails, it skips only those results, and each failure names its input.
 func TestManyFailedFolds(t *testing.T) {
-	w := newJobWorld(t, 1, scheduler.ResumedFolds)
-	w.inputs, w.bad, w.fatal, w.unfoldable = 3*batches.MaxFoldFailures, map[uint64]bool{8: true}, nil, map[uint64]bool{}
+	w := newJobWorld(t, 1)
+	w.inputs, w.bad, w.fatal, w.unfoldable = 300, map[uint64]bool{8: true}, nil, map[uint64]bool{}
 	var good, bad, named []uint64
 	for n := range w.inputs {
 		switch {
@@ -151,34 +150,29 @@ func TestManyFailedFolds(t *testing.T) {
 }
 
 func TestRetryRaisesLimits(t *testing.T) {
-	for _, level := range []uint64{scheduler.RaisedLimits - 1, scheduler.RaisedLimits} {
-		w := newJobWorld(t, 1, level)
-		for i, timeout := range []time.Duration{time.Second, time.Second, 0, time.Hour} {
-			work := &api.Work{First: uint64(i), Inputs: [][]byte{[]byte("0")}}
-			c, _ := Submit(&api.Submit{Id: mapTaskID("j", work.First), Job: "j", Work: work, Timeout: int64(timeout)})
-			AddMapSpan(w.State, c, work)
-			w.do(c)
-		}
-		w.do(&scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Failure})
-		w.do(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
-		w.do(&scheduler.CancelJob{ID: "j"})
-		w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: 1, Resume: true, LeastTimeout: int64(time.Minute)}}
-		for w.pending != nil {
-			w.retry(true)
-		}
-		w.load()
-		got := fmt.Sprint(w.Job("j").Changed)
-		for _, id := range []string{"j.0/r1", "j.1", "j.2", "j.3"} {
-			x := w.Task(id)
-			got += fmt.Sprint(", ", x.State, " ", time.Duration(x.Timeout))
-		}
-		want := "{60000000000 0 0}, queued 1m0s, queued 1m0s, queued 0s, queued 1h0m0s"
-		if level < scheduler.RaisedLimits {
-			want = "{0 0 0}, queued 1s, queued 1s, queued 0s, queued 1h0m0s"
-		}
-		if got != want {
-			t.Errorf("level %d:\n got %s\nwant %s", level, got, want)
-		}
+	w := newJobWorld(t, 1)
+	for i, timeout := range []time.Duration{time.Second, time.Second, 0, time.Hour} {
+		work := &api.Work{First: uint64(i), Inputs: [][]byte{[]byte("0")}}
+		c, _ := Submit(&api.Submit{Id: mapTaskID("j", work.First), Job: "j", Work: work, Timeout: int64(timeout)})
+		AddMapSpan(w.State, c, work)
+		w.do(c)
+	}
+	w.do(&scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Failure})
+	w.do(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
+	w.do(&scheduler.CancelJob{ID: "j"})
+	w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: 1, Resume: true, LeastTimeout: int64(time.Minute)}}
+	for w.pending != nil {
+		w.retry(true)
+	}
+	w.load()
+	got := fmt.Sprint(w.Job("j").Changed)
+	for _, id := range []string{"j.0/r1", "j.1", "j.2", "j.3"} {
+		x := w.Task(id)
+		got += fmt.Sprint(", ", x.State, " ", time.Duration(x.Timeout))
+	}
+	want := "{60000000000 0 0}, queued 1m0s, queued 1m0s, queued 0s, queued 1h0m0s"
+	if got != want {
+		t.Errorf("\n got %s\nwant %s", got, want)
 	}
 }
 
@@ -243,7 +237,7 @@ func (w *sharedWorld) step(s *sum) {
 // A job whose total is wrong never succeeds. One that has its variable for itself, or only shares it on purpose, always does.
 func TestFoldsInOneNamespace(t *testing.T) {
 	for seed := range seeds.Range(60, 600) {
-		w := &sharedWorld{jobWorld: newJobWorld(t, seed, scheduler.GuardedFolds), marks: map[string][]int{}}
+		w := &sharedWorld{jobWorld: newJobWorld(t, seed), marks: map[string][]int{}}
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var all []*sum
 		for i := range 2 + rnd.IntN(2) {
@@ -272,19 +266,17 @@ func TestFoldsInOneNamespace(t *testing.T) {
 }
 
 func TestFoldWhoseNamespaceIsRemoved(t *testing.T) {
-	for level, want := range map[uint64]string{scheduler.GuardedFolds - 1: "succeeded", scheduler.GuardedFolds: "failed"} {
-		w := &sharedWorld{jobWorld: newJobWorld(t, 1, level), marks: map[string][]int{}}
-		s := &sum{id: "sum", variable: "a", fresh: true, left: 2}
-		w.step(s)
-		w.step(s)
-		w.do(&scheduler.Submit{ID: "drop", Namespace: "shared", Kind: scheduler.Drop})
-		w.records.Scan("fv/", "", func(key string, _ []byte) bool {
-			t.Errorf("level %d: the record %q is left", level, key)
-			return true
-		})
-		w.step(s)
-		if j := Job(w.Job("sum")); j.State != want {
-			t.Errorf("level %d: %v", level, j)
-		}
+	w := &sharedWorld{jobWorld: newJobWorld(t, 1), marks: map[string][]int{}}
+	s := &sum{id: "sum", variable: "a", fresh: true, left: 2}
+	w.step(s)
+	w.step(s)
+	w.do(&scheduler.Submit{ID: "drop", Namespace: "shared", Kind: scheduler.Drop})
+	w.records.Scan("fv/", "", func(key string, _ []byte) bool {
+		t.Errorf("the record %q is left", key)
+		return true
+	})
+	w.step(s)
+	if j := Job(w.Job("sum")); j.State != "failed" {
+		t.Errorf("the job is %v", j)
 	}
 }

@@ -3,7 +3,6 @@ package apiconv
 import (
 	"farm/api"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -20,14 +19,14 @@ const (
 const maxYieldingAttempts = 20
 
 // MayYield returns api.Assign.MayYield for an attempt.
-func MayYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
+func MayYield(t *scheduler.TaskRecord) bool {
 	isPrivateBatch := t.Job != "" && t.Namespace == "" && t.InputSpan().Count > 1
-	return isPrivateBatch && feature.Yields.In(s.Level) && t.Attempt <= maxYieldingAttempts
+	return isPrivateBatch && t.Attempt <= maxYieldingAttempts
 }
 
 // WillYield reports whether a slow attempt is meant to yield when its running input ends.
 func WillYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
-	if !MayYield(s, t) {
+	if !MayYield(t) {
 		return false
 	}
 	work, err := Work(t)
@@ -42,7 +41,6 @@ func addYieldedParts(s *scheduler.State, j *scheduler.Job, work *api.Work, y *sc
 		return
 	}
 	started := inputs - int(y.Unstarted)
-	y.Hurries = !work.Yielded
 	work.Yielded = true
 	keep := batches.Cut(work)
 	bounds := yieldBounds(started, inputs, min(missingTasks(s, j), mostParts(work)-1))

@@ -9,13 +9,12 @@ import (
 	"farm/api"
 	"farm/internal/dev/seeds"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
 // newSlowJob returns a job in which a third of the inputs make their batch yield.
 func newSlowJob(t *testing.T, seed uint64) *jobWorld {
-	w := newJobWorld(t, seed, feature.Yields.Level())
+	w := newJobWorld(t, seed)
 	w.slow = map[uint64]bool{}
 	for n := range w.inputs {
 		w.slow[n] = w.rnd.IntN(3) == 0
@@ -98,7 +97,7 @@ func TestYieldGivesNeighboursToIdleSlots(t *testing.T) {
 	}
 	w.load()
 	w.finish()
-	if got := w.Task("j.2101").Priority; got != 1 || Job(w.Job("j")).State != "succeeded" {
+	if got := w.Task("j.2101").Priority; got != 0 || Job(w.Job("j")).State != "succeeded" {
 		t.Errorf("the priority is %d after three yields in %v", got, Job(w.Job("j")))
 	}
 }
@@ -118,18 +117,15 @@ func TestYieldAfterAFailedInputUsesItsRetry(t *testing.T) {
 
 func TestImpossibleYieldLosesNoInput(t *testing.T) {
 	obstacle, _ := Submit(&api.Submit{Id: "j.1", Work: &api.Work{Source: "1"}})
-	level := feature.Yields.Level()
 	for name, c := range map[string]struct {
-		level            uint64
 		unstarted        uint32
 		before, subtasks []*scheduler.Submit
 	}{
-		"an earlier level":    {level: level - 1, unstarted: 2},
-		"no started input":    {level: level, unstarted: 3},
-		"a taken ID":          {level: level, unstarted: 2, before: []*scheduler.Submit{obstacle}},
-		"the ID of a subtask": {level: level, unstarted: 2, subtasks: []*scheduler.Submit{obstacle}},
+		"no started input":    {unstarted: 3},
+		"a taken ID":          {unstarted: 2, before: []*scheduler.Submit{obstacle}},
+		"the ID of a subtask": {unstarted: 2, subtasks: []*scheduler.Submit{obstacle}},
 	} {
-		w := newJobWorld(t, 1, c.level)
+		w := newJobWorld(t, 1)
 		w.submitAll(3, 0)
 		for _, s := range c.before {
 			w.do(s)
@@ -141,24 +137,18 @@ func TestImpossibleYieldLosesNoInput(t *testing.T) {
 		if x := w.Task("j.0"); x.Attempt != 2 || x.Failures > 0 || x.InputSpan().Count != 3 || w.Job("j").Done > 0 {
 			t.Errorf("%s: the task is %+v", name, x)
 		}
-		if c.level < level && report.Yield != nil {
-			t.Errorf("%s: older nodes cannot read the report", name)
-		}
 	}
 }
 
 func TestOnlyAutomaticBatchesWillYield(t *testing.T) {
-	level := feature.Yields.Level()
 	for name, c := range map[string]struct {
-		level uint64
-		work  *api.Work
-		want  bool
+		work *api.Work
+		want bool
 	}{
-		"automatic":        {level, &api.Work{Automatic: true}, true},
-		"a chosen size":    {level, &api.Work{}, false},
-		"an earlier level": {level - 1, &api.Work{Automatic: true}, false},
+		"automatic":     {&api.Work{Automatic: true}, true},
+		"a chosen size": {&api.Work{}, false},
 	} {
-		w := newJobWorld(t, 1, c.level)
+		w := newJobWorld(t, 1)
 		w.inputs, w.sent = 2, 2
 		c.work.Divisible, c.work.Inputs = true, [][]byte{[]byte("0"), []byte("1")}
 		submit, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Work: c.work})

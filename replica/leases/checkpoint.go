@@ -3,8 +3,6 @@ package leases
 import (
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
@@ -28,9 +26,6 @@ func (x *Session) Checkpoint(s *scheduler.State, q *api.CheckpointRequest, now i
 		if data != nil {
 			files = s.FilesOfCheckpoint(q.Task, q.Input)
 		}
-		if files != nil && !q.KnowsFiles {
-			return CheckpointReply(q.Number, oldWorker), nil
-		}
 		reply := CheckpointReply(q.Number, r)
 		reply.Data, reply.Files = data, transfer.EncodeManifest(files)
 		return reply, nil
@@ -39,9 +34,6 @@ func (x *Session) Checkpoint(s *scheduler.State, q *api.CheckpointRequest, now i
 	if err != nil {
 		return CheckpointReply(q.Number, scheduler.Result{Code: scheduler.Invalid, Detail: err.Error()}), nil
 	}
-	if !q.KnowsFiles && s.Level >= scheduler.CheckpointFiles && keepsFiles(s.Task(q.Task)) {
-		return CheckpointReply(q.Number, oldWorker), nil
-	}
 	c := &scheduler.SaveCheckpoint{CheckpointAccess: a, Number: q.Number, Data: q.Data, Files: files}
 	if r := s.CheckpointAllowed(c, now); r.Code != scheduler.OK {
 		return CheckpointReply(q.Number, r), nil
@@ -49,17 +41,8 @@ func (x *Session) Checkpoint(s *scheduler.State, q *api.CheckpointRequest, now i
 	return nil, c
 }
 
-// oldWorker is the result for a worker that would lose the files of a checkpoint.
-var oldWorker = scheduler.Result{Code: scheduler.Invalid, Detail: "the version of this worker cannot save or restore the files of a checkpoint: upgrade it"}
-
 func isProgram(t *scheduler.TaskRecord) bool {
 	return t.Options != nil && t.Options.Work == string(kinds.Program)
-}
-
-// keepsFiles reports whether a task, which can be nil, is a program whose files are a part of its result.
-func keepsFiles(t *scheduler.TaskRecord) bool {
-	var work api.Work
-	return t != nil && isProgram(t) && proto.Unmarshal(t.ReadBody(), &work) == nil && work.KeepFiles
 }
 
 // CheckpointReply returns the reply to the request with the given number.

@@ -1,15 +1,11 @@
 package leases
 
 import (
-	"slices"
-
 	"farm/api"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/chunk/transfer"
 	"farm/internal/command/argv"
 	"farm/internal/wire/bulk"
-	"farm/internal/work/feature"
-	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -30,8 +26,6 @@ func addFoldInputs(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 	switch {
 	case from == nil:
 		a.Work = []byte(unreadableWork) // the fold must not succeed without the results
-	case from.LargeResult != nil && own.GetFoldPart() != nil && !knowsFoldParts(s.Worker(t.Worker)):
-		a.Work = []byte(unreadableWork) // the worker would fold the results of the other parts too
 	case from.LargeResult != nil:
 		a.LargeResult = transfer.EncodeManifest(from.LargeResult)
 	case readable:
@@ -45,9 +39,4 @@ func addFoldInputs(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 	default:
 		a.Work = []byte(unreadableWork) // the fold would succeed without these results
 	}
-}
-
-// knowsFoldParts reports whether a worker can select a part of a large result.
-func knowsFoldParts(w *scheduler.Worker) bool {
-	return w != nil && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(feature.DividedFolds.Level())))
 }

@@ -29,7 +29,6 @@ func (l *forgetLink) Push(i *api.Instruction) {
 // The holder drops its copy of a removed namespace, even if it has got that copy from an earlier leader.
 func TestHolderForgetsAfterANewLeader(t *testing.T) {
 	l := newLeader(t)
-	l.step(&scheduler.RaiseLevel{Level: scheduler.RemovingCommits})
 	l.step(&scheduler.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1})
 	l.step(&scheduler.Submit{ID: "t", Namespace: "n", Kind: scheduler.Run})
 	l.step(&scheduler.Complete{Task: "t", Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: 1, Status: scheduler.Success,
@@ -86,7 +85,6 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 
 func TestOnlyTheHolderOfAnOpenStretchKeepsAnIdleDraft(t *testing.T) {
 	l := newLeader(t)
-	l.step(&scheduler.RaiseLevel{Level: 10})
 	l.step(&scheduler.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
 	l.step(&scheduler.OpenStep{ID: "l", Group: []string{"n"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})
 	first := l.s.Head("n")

@@ -20,7 +20,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -28,7 +27,6 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/command/argv"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -75,7 +73,6 @@ type Roster struct {
 	pace        farmPace
 	speculation speculation
 	sprints     *sprintTable
-	early       earlyWorkers // nil before the first session of a leadership
 
 	times        Times
 	leading      bool
@@ -118,7 +115,6 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 	}
 	r.leading, r.leadingSince, r.sessions = leads, now, map[string]*Session{}
 	r.patience, r.pace, r.speculation = patience{}, farmPace{}, speculation{}
-	r.early = nil
 	clear(r.sprints.byNumber) // the ended sessions can still bring answers
 	r.sprints = newSprintTable(r.sessions, now)
 }
@@ -157,7 +153,7 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 			if t := e.Task.LiveAttempt(e.Attempt); t != nil { // the same entry may have revoked the attempt
 				x.assign(s, t)
 				r.recordHolder(x, s.Namespace(t.Home()))
-				if t.Cancelling { // it was revoked with an earlier task of its namespace before it could stop
+				if t.Cancelling { // the assignment does not say so
 					x.stop(t.ID, t.Attempt)
 				}
 			}
@@ -268,9 +264,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	}
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
-		formerCopies: map[string]time.Time{}}
-	r.addEarly(s, w)
-	x.early, x.sprints = r.early, r.sprints
+		formerCopies: map[string]time.Time{}, sprints: r.sprints}
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
@@ -332,13 +326,10 @@ type Session struct {
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
 
-	early    earlyWorkers // shared with the Roster, like sprints
-	sprints  *sprintTable
+	sprints  *sprintTable // shared with the Roster
 	arriving arrivingAnswer
 
 	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
-
-	unconverted sync.Map // by task, for Commands: see recordUnconverted
 
 	sessionPatience
 }
@@ -429,7 +420,6 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	if err != nil {
 		return nil, err
 	}
-	outcome = x.withInputNotice(c.Task, outcome)
 	if c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE {
 		outcome = nil
 	}
@@ -552,7 +542,6 @@ func (x *Session) forgetAttempt(task string, attempt uint32) {
 	if x.assigned[task] == attempt {
 		delete(x.assigned, task)
 		delete(x.began, task)
-		x.unconverted.Delete(task)
 	}
 }
 
@@ -570,14 +559,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.SubtaskBase = s.SubtaskBase(t)
 	}
 	if x.hasHandlers {
-		a.Now, a.MayWait = s.Today(), s.Level >= scheduler.WaitingHandlers
-		a.Holds = t.Places()
+		a.Now, a.Holds = s.Today(), t.Places()
 	}
-	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
-	a.MayRenumber = (t.Namespace != "" || t.IsTransaction()) && x.early.mayRenumber(s)
-	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
-	a.MayYield = apiconv.MayYield(s, t)
-	a.KnowsSteps = feature.RoundsInCode.In(s.Level)
+	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)
 		d := s.DraftOf(t)
@@ -587,18 +571,15 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 			x.tellEnd(d, round)
 		}
 		a.Step.MayRepeat = d.Cell != nil
-		a.Step.SurvivesDrain = d.Stretch != 0 && feature.PlannedEnds.In(s.Level)
+		a.Step.SurvivesDrain = d.Stretch != 0
 		a.Work = x.loopArgs.lend(d.Lender, a.Work)
 	}
-	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
-	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {
 		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
-		a.Attached = apiconv.AttachmentsFor(s.Worker(t.Worker), t.Options.Attached)
+		a.Attached = apiconv.Attachments(t.Options.Attached)
 		if a.Kind != "" {
 			a.By, a.Grants = t.Requester(), kinds.GrantsIn(t.Needs())
 			a.Cluster = s.Cluster()
-			a.MayKeepLargeFiles = s.Level >= scheduler.LargeFiles
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Requirements())
 	}
@@ -607,7 +588,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	} else if t.Namespace != "" {
 		a.Receivers = receiversOf(s.DeploymentOf(t.Namespace))
 	}
-	x.recordUnconverted(s, a)
+	x.permitFeatures(t, a)
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
 	}
@@ -615,7 +596,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		x.knownJobs[t.Job] = true
 		a.Spec = jobDescription(s, t.Job)
 		if j := s.Job(t.Job); j != nil {
-			a.Spec.Attached = apiconv.AttachmentsFor(s.Worker(t.Worker), j.Attached)
+			a.Spec.Attached = apiconv.Attachments(j.Attached)
 		}
 	}
 	if t.FoldOf != "" {
@@ -635,6 +616,18 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	x.assigned[t.ID] = t.Attempt
 	delete(x.began, t.ID)
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Assign{Assign: a}})
+}
+
+// permitFeatures sets the flags without which a worker of release 0.11 does not use a feature. The
+// assignment must have its kind.
+func (x *Session) permitFeatures(t *scheduler.TaskRecord, a *api.Assign) {
+	isMethod := isProgram(t) && t.Namespace != ""
+	a.MayCheckpoint, a.MayBlameWorker, a.MayAttachArguments, a.KnowsSteps = true, true, true, true
+	a.MayTie, a.MayRemove = isMethod, isMethod
+	a.MayWait = x.hasHandlers
+	a.MayCheckpointFiles = isProgram(t)
+	a.MayKeepLargeFiles = a.Kind != ""
+	a.MayRenumber = t.Namespace != "" || t.IsTransaction()
 }
 
 // Limits of the results that a cell gets from its dependencies, in bytes. Results beyond a

@@ -70,6 +70,7 @@ func newLeader(t *testing.T) *leader {
 		t.Fatal(err)
 	}
 	l := &leader{t: t, s: s, r: New(times), now: time.Unix(1000, 0)}
+	l.step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 	l.r.Lead(true, l.now)
 	return l
 }
@@ -250,8 +251,8 @@ func TestCancelledBeforeWorkerConnects(t *testing.T) {
 	l.wantList("instructions", k.sent, "assign a/1", "stop a/1", "stop b/1")
 }
 
-// A cancelled task goes back to the queue with an earlier task of its namespace. Its next attempt must stop too.
-func TestCancelledTaskIsAssignedAgain(t *testing.T) {
+// A cancelled task that is revoked with an earlier task of its namespace gets no further attempt.
+func TestRevokedCancelledTaskIsNotAssignedAgain(t *testing.T) {
 	l := newLeader(t)
 	l.step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
 	k, _ := l.attach(&api.Hello{Worker: "w", Incarnation: 1})
@@ -260,7 +261,7 @@ func TestCancelledTaskIsAssignedAgain(t *testing.T) {
 	}
 	l.step(&scheduler.Cancel{ID: "b"})
 	l.step(&scheduler.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []scheduler.AttemptRef{{Task: "a", Number: 1}}})
-	l.wantList("instructions", k.sent, "assign a/1", "assign b/1", "stop b/1", "voided b/1", "assign a/2", "assign b/2", "stop b/2")
+	l.wantList("instructions", k.sent, "assign a/1", "assign b/1", "stop b/1", "voided b/1", "assign a/2")
 }
 
 // A worker can hold several attempts of one task. Each one that is not current must end.

@@ -22,7 +22,6 @@ func receiversOf(d *scheduler.Deployment) (names []string) {
 
 // addMethod completes the assignment of a task that calls a method.
 func addMethod(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
-	a.MayRemove = s.Level >= scheduler.Deployments
 	addTies(s, t, a)
 	d := t.Deployment()
 	if d == nil {

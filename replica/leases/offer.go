@@ -9,7 +9,7 @@ import (
 )
 
 // sessionOffer is the offer of a worker, which the state may lack. A WorkerUp only records it for a new
-// incarnation, and only from the feature level Resources on.
+// incarnation.
 type sessionOffer struct {
 	hello    *api.Hello // only the offer and the lifetime
 	received time.Time
@@ -30,7 +30,7 @@ func newSessionOffer(w *scheduler.Worker, h *api.Hello, now time.Time) *sessionO
 // stateOffer proposes the offer of a connected worker if the state has another one. It compares them only until
 // they agree, because the state can later learn of an earlier end.
 func (v *review) stateOffer(w *scheduler.Worker, x *Session) {
-	if x.offer == nil || x.offer.proposed || v.s.Level < scheduler.Resources {
+	if x.offer == nil || x.offer.proposed {
 		return
 	}
 	o := apiconv.Offer(x.offer.hello, v.s.Level, v.logTime-int64(v.now.Sub(x.offer.received)))

@@ -35,7 +35,7 @@ type farmPace struct {
 // sessionPace holds the periods of one worker.
 type sessionPace struct {
 	factor    int           // with which the worker was last told its times
-	follows   bool          // the worker can be told other times
+	follows   bool          // the worker belongs to no node, so its times can change
 	lease     time.Duration // that is in force
 	shortenAt time.Time     // when a shorter lease comes into force
 	grace     time.Duration // greatest farmPace.grace since the stream broke
@@ -54,13 +54,13 @@ func (r *Roster) timesWith(factor int) *api.Welcome {
 	return &api.Welcome{Lease: int64(r.times.Lease) * int64(factor), Beat: int64(r.times.Beat) * int64(factor)}
 }
 
-// welcome chooses the periods of a new session, and tells the worker. A worker of an earlier release
-// keeps them until it connects again. The worker of a node always has the usual ones, which Times.Dead needs.
+// welcome chooses the periods of a new session, and tells the worker. The worker of a node always has
+// the usual ones, which Times.Dead needs.
 func (r *Roster) welcome(s *scheduler.State, x *Session, h *api.Hello) {
 	r.followWorkers(s)
 	x.pace = sessionPace{factor: 1}
 	if h.Node == "" {
-		x.pace = sessionPace{factor: r.pace.factor, follows: h.Paced}
+		x.pace = sessionPace{factor: r.pace.factor, follows: true}
 	}
 	w := r.timesWith(x.pace.factor)
 	w.BundleBytes = transfer.CarriedBytes

@@ -47,7 +47,7 @@ func (l *leader) join(h *api.Hello) *pacedWorker {
 
 func (l *leader) joinMany(n int) (list []*pacedWorker) {
 	for range n {
-		list = append(list, l.join(&api.Hello{Paced: true}))
+		list = append(list, l.join(&api.Hello{}))
 	}
 	return list
 }
@@ -76,10 +76,10 @@ func (l *leader) pass(d time.Duration, alive []*pacedWorker) (lost []string) {
 
 func TestHeartbeatsFollowTheNumberOfWorkers(t *testing.T) {
 	l := newLeader(t)
-	first, ofNode, early := l.join(&api.Hello{Paced: true}), l.join(&api.Hello{Paced: true, Node: "n"}), l.join(&api.Hello{})
+	first, ofNode := l.join(&api.Hello{}), l.join(&api.Hello{Node: "n"})
 	many := l.joinMany(900)
 	late := l.join(&api.Hello{})
-	others := append([]*pacedWorker{ofNode, early, late}, many...)
+	others := append([]*pacedWorker{ofNode, late}, many...)
 	want := func(factors map[*pacedWorker]int) {
 		t.Helper()
 		for w, factor := range factors {
@@ -89,24 +89,23 @@ func TestHeartbeatsFollowTheNumberOfWorkers(t *testing.T) {
 		}
 	}
 	l.wantList("within the longer lease", l.pass(3*times.Lease, others))
-	want(map[*pacedWorker]int{first: 4, many[0]: 4, many[899]: 4, late: 4, ofNode: 1, early: 1})
+	want(map[*pacedWorker]int{first: 4, many[0]: 4, many[899]: 4, late: 4, ofNode: 1})
 
 	l.remove(many)
-	others = append(others[:3], first)
+	others = append(others[:2], first)
 	l.wantList("while the lease becomes shorter", l.pass(10*times.Lease, others))
-	want(map[*pacedWorker]int{first: 1, late: 4})
-	l.wantList("after the usual lease", l.pass(times.Lease+times.Beat, others[:3]), "w0/1 [] false")
+	want(map[*pacedWorker]int{first: 1, late: 1})
+	l.wantList("after the usual lease", l.pass(times.Lease+times.Beat, others[:2]), "w0/1 [] false")
 }
 
 // A worker that sends heartbeats as it was told is never lost, however the number of workers changes.
 func TestChangesOfPaceLoseNobody(t *testing.T) {
 	l, rnd := newLeader(t), rand.New(rand.NewPCG(1, 2))
-	l.step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 	var all []*pacedWorker
 	for range 25 {
 		n := 1 + rnd.IntN(10<<rnd.IntN(9))
 		for len(all) < n {
-			all = append(all, l.join(&api.Hello{Paced: rnd.IntN(4) > 0}))
+			all = append(all, l.join(&api.Hello{}))
 		}
 		l.remove(all[n:])
 		all = all[:n]
@@ -123,7 +122,7 @@ func TestManyBrokenStreamsHaveTimeToReturn(t *testing.T) {
 	for back := 100; back <= len(all); back += 100 {
 		l.wantList("while workers return", l.pass(times.Grace, all[:back-100]))
 		for _, w := range all[back-100 : back] {
-			l.open(w, &api.Hello{Paced: true})
+			l.open(w, &api.Hello{})
 		}
 	}
 	all[0].session.StreamBroke(l.now)

@@ -94,19 +94,17 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []sche
 	for _, c := range r.LostWorkers(s, now) {
 		v.leaseEnded(s.Worker(c.Worker), c)
 	}
-	if s.Level >= scheduler.Patience {
-		for _, w := range s.Workers() {
-			switch x := r.sessionOf(w); {
-			case x != nil && x.lostReason(v.timesOf(w, x), now) == "":
-				v.connected(w, x)
-				v.stateOffer(w, x)
-				x.answerIdleDrafts(s)
-			case w.Silent():
-				v.stillSilent(w, x)
-			}
+	for _, w := range s.Workers() {
+		switch x := r.sessionOf(w); {
+		case x != nil && x.lostReason(v.timesOf(w, x), now) == "":
+			v.connected(w, x)
+			v.stateOffer(w, x)
+			x.answerIdleDrafts(s)
+		case w.Silent():
+			v.stillSilent(w, x)
 		}
-		v.recordTime()
 	}
+	v.recordTime()
 	v.speculate()
 	v.out = append(v.out, r.sprints.review(s, now, logTime)...)
 	maps.DeleteFunc(r.patience.workers, func(id incarnation, c *contact) bool {
@@ -178,7 +176,7 @@ func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
 		return
 	}
 	var awaited []scheduler.AwaitedAttempt
-	if v.s.Level >= scheduler.Patience && !w.EndsWait() && !v.dead(w, x) {
+	if !w.EndsWait() && !v.dead(w, x) {
 		for _, t := range v.s.Assigned(w.ID) {
 			if left := v.timeLeft(w, x, k, t); left > 0 {
 				awaited = append(awaited, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})

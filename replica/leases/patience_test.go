@@ -20,10 +20,9 @@ type waiting struct {
 	entries int
 }
 
-func startWaiting(t *testing.T, level uint64, hello *api.Hello, timeout time.Duration) *waiting {
+func startWaiting(t *testing.T, hello *api.Hello, timeout time.Duration) *waiting {
 	w := &waiting{leader: newLeader(t), hello: hello}
 	hello.Worker, hello.Incarnation = "w", 1
-	w.commit(&scheduler.RaiseLevel{Level: level})
 	w.commit(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: hello.Has, Node: hello.Node})
 	_, w.session = w.attach(hello)
 	w.commit(&scheduler.Submit{ID: "long", Kind: scheduler.Run, Timeout: int64(timeout), Options: &scheduler.TaskOptions{Needs: hello.Has}})
@@ -92,25 +91,23 @@ func TestWaitGrowsWithAge(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	handlers := []string{"handler:h"}
 	for name, c := range map[string]struct {
-		level              uint64
 		hello              *api.Hello
 		age, timeout, want time.Duration
 	}{
-		"young":                 {3, &api.Hello{}, 2 * s, 0, times.Lease},
-		"old":                   {3, &api.Hello{}, 40 * s, 0, 40 * s},
-		"beyond the default":    {3, &api.Hello{}, 10 * m, 0, 5 * m},
-		"own limit":             {3, &api.Hello{Patience: int64(8 * m)}, 10 * m, 0, 8 * m},
-		"limit below the lease": {3, &api.Hello{Patience: int64(s)}, m, 0, times.Lease},
-		"timeout":               {3, &api.Hello{}, m, 70 * s, 10*s + times.Lease},
-		"handler":               {3, &api.Hello{Has: handlers}, m, 0, times.Lease},
-		"patient handler":       {3, &api.Hello{Has: handlers, Patience: int64(time.Hour)}, m, 0, m + handlerMargin*times.Lease},
-		"young patient handler": {3, &api.Hello{Has: handlers, Patience: int64(time.Hour)}, s, 0, times.Lease},
-		"earlier level":         {2, &api.Hello{Patience: int64(time.Hour)}, m, 0, times.Lease},
+		"young":                 {&api.Hello{}, 2 * s, 0, times.Lease},
+		"old":                   {&api.Hello{}, 40 * s, 0, 40 * s},
+		"beyond the default":    {&api.Hello{}, 10 * m, 0, 5 * m},
+		"own limit":             {&api.Hello{Patience: int64(8 * m)}, 10 * m, 0, 8 * m},
+		"limit below the lease": {&api.Hello{Patience: int64(s)}, m, 0, times.Lease},
+		"timeout":               {&api.Hello{}, m, 70 * s, 10*s + times.Lease},
+		"handler":               {&api.Hello{Has: handlers}, m, 0, times.Lease},
+		"patient handler":       {&api.Hello{Has: handlers, Patience: int64(time.Hour)}, m, 0, m + handlerMargin*times.Lease},
+		"young patient handler": {&api.Hello{Has: handlers, Patience: int64(time.Hour)}, s, 0, times.Lease},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := startWaiting(t, c.level, c.hello, c.timeout)
+			w := startWaiting(t, c.hello, c.timeout)
 			w.pass(c.age, true)
-			if granted := c.level == 3 && c.hello.Patience > 0; w.session.granted != granted {
+			if granted := c.hello.Patience > 0; w.session.granted != granted {
 				t.Errorf("the worker was told its limit: %t", w.session.granted)
 			}
 			w.wantWait(c.want, c.want)
@@ -123,7 +120,7 @@ func TestWaitGrowsWithAge(t *testing.T) {
 func TestWaitOutlastsLeaders(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	for range 100 {
-		w := startWaiting(t, 3, &api.Hello{}, 0)
+		w := startWaiting(t, &api.Hello{}, 0)
 		age := time.Duration(60+rnd.IntN(600)) * time.Second
 		w.pass(age, true)
 		if w.entries > 50 {
@@ -145,14 +142,14 @@ func TestWaitOutlastsLeaders(t *testing.T) {
 }
 
 func TestOutageDoesNotAgeAttempts(t *testing.T) {
-	w := startWaiting(t, 3, &api.Hello{}, 0)
+	w := startWaiting(t, &api.Hello{}, 0)
 	w.pass(time.Second, true)
 	w.elect(time.Hour)
 	w.wantWait(times.Lease, times.Lease)
 }
 
 func TestSuspensionIsNoWait(t *testing.T) {
-	w := startWaiting(t, 3, &api.Hello{}, 0)
+	w := startWaiting(t, &api.Hello{}, 0)
 	w.pass(time.Minute, true)
 	w.pass(20*time.Second, false)
 	w.now = w.now.Add(time.Hour)
@@ -161,7 +158,7 @@ func TestSuspensionIsNoWait(t *testing.T) {
 }
 
 func TestSilentWorkerReturns(t *testing.T) {
-	w := startWaiting(t, 3, &api.Hello{}, 0)
+	w := startWaiting(t, &api.Hello{}, 0)
 	w.pass(10*time.Minute, true)
 	for range 3 { // each silence has its own time
 		w.pass(4*time.Minute, false)
@@ -183,7 +180,7 @@ func TestSilentWorkerReturns(t *testing.T) {
 
 // An attempt that reaches its worker only after an outage is young.
 func TestResentAttemptIsYoung(t *testing.T) {
-	w := startWaiting(t, 3, &api.Hello{}, 0)
+	w := startWaiting(t, &api.Hello{}, 0)
 	w.elect(time.Hour)
 	_, w.session = w.attach(&api.Hello{Worker: "w", Incarnation: 1})
 	w.session.RecordMessage(&api.FromWorker{Began: w.hello.Began}, w.now)
@@ -225,7 +222,7 @@ func TestNoWaitForDeadWorkers(t *testing.T) {
 		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := startWaiting(t, 3, c.hello, 0)
+			w := startWaiting(t, c.hello, 0)
 			w.pass(age, true)
 			c.event(w)
 			w.wantWait(c.want, c.want)
@@ -255,7 +252,7 @@ func TestWaitForDrainedWorkers(t *testing.T) {
 		}, 2 * age},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := startWaiting(t, scheduler.ReturningWorkers, &api.Hello{}, 0)
+			w := startWaiting(t, &api.Hello{}, 0)
 			w.pass(age, true)
 			c.event(w)
 			w.wantWait(c.want, c.want)
@@ -265,7 +262,7 @@ func TestWaitForDrainedWorkers(t *testing.T) {
 
 // The timeout of the attempt is long over, but the worker may have its result.
 func TestWorkersHaveALeaseAfterASuspension(t *testing.T) {
-	w := startWaiting(t, scheduler.ReturningWorkers, &api.Hello{}, 10*time.Minute)
+	w := startWaiting(t, &api.Hello{}, 10*time.Minute)
 	w.pass(time.Minute, true)
 	w.now = w.now.Add(time.Hour)
 	w.r.AddSuspension(time.Hour)
@@ -275,7 +272,7 @@ func TestWorkersHaveALeaseAfterASuspension(t *testing.T) {
 
 // The next WorkerUp resumes the attempt, which this session would have voided.
 func TestLossBetweenRegistrationAndSession(t *testing.T) {
-	w := startWaiting(t, scheduler.ReturningWorkers, &api.Hello{}, 0)
+	w := startWaiting(t, &api.Hello{}, 0)
 	w.r.EndPreviousSession(w.hello)
 	up := &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}
 	w.commit(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
@@ -295,18 +292,15 @@ func TestLossBetweenRegistrationAndSession(t *testing.T) {
 func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	for name, c := range map[string]struct {
-		level               uint64
 		patience, age, want time.Duration
 	}{
-		"young":              {11, 0, 2 * s, times.Lease},
-		"old":                {11, 0, 40 * s, 40 * s},
-		"beyond the default": {11, 0, 10 * m, 5 * m},
-		"own limit":          {11, 8 * m, 10 * m, 8 * m},
-		"earlier level":      {10, 0, 10 * m, times.Lease},
+		"young":              {0, 2 * s, times.Lease},
+		"old":                {0, 40 * s, 40 * s},
+		"beyond the default": {0, 10 * m, 5 * m},
+		"own limit":          {8 * m, 10 * m, 8 * m},
 	} {
 		w := &waiting{leader: newLeader(t)}
 		has := []string{"level:10", "level:9"}
-		w.commit(&scheduler.RaiseLevel{Level: c.level})
 		w.commit(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: has})
 		_, w.session = w.attach(&api.Hello{Worker: "w", Incarnation: 1, Has: has, Patience: int64(c.patience)})
 		w.commit(&scheduler.OpenStep{ID: "l", Group: []string{"c"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})

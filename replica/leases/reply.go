@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -13,7 +12,7 @@ import (
 // addTies tells the worker of a method whether its task is a request or a reply.
 func addTies(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 	_, request, reply := t.Ties()
-	a.MayTie, a.IsRequest = feature.Replies.In(s.Level), reply != ""
+	a.IsRequest = reply != ""
 	if request != "" {
 		a.RepliesTo = requestEnd(s, request)
 	}

@@ -17,11 +17,8 @@ var ErrStopped = errors.New("an operator has stopped this worker")
 // maxHeld limits the attempts that a worker can resume, and with them the size of its WorkerUp.
 const maxHeld = 4 * scheduler.MaxSlots
 
-// Held returns WorkerUp.Held for a Hello at a feature level.
+// Held returns WorkerUp.Held for a Hello.
 func Held(h *api.Hello, level uint64) (held []scheduler.AttemptRef) {
-	if level < scheduler.ReturningWorkers {
-		return nil
-	}
 	for _, a := range h.Began[:min(len(h.Began), maxHeld)] {
 		held = append(held, scheduler.AttemptRef{Task: a.GetTask(), Number: a.GetAttempt()})
 	}
@@ -53,5 +50,5 @@ func (x *Session) followRevocation(e *scheduler.Effect) {
 // justWoke reports whether the leader has slept until less than a lease ago. Workers have left it meanwhile, and need as
 // much time to find it again as they have for a new leader.
 func (v *review) justWoke() bool {
-	return v.s.Level >= scheduler.ReturningWorkers && v.patience.now < v.patience.awakeAt
+	return v.patience.now < v.patience.awakeAt
 }

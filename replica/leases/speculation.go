@@ -20,8 +20,7 @@ type speculation struct {
 func (v *review) speculate() {
 	x := &v.speculation
 	searches := !v.now.Before(x.next) && v.s.MaySpeculate()
-	needsHosts := searches || v.s.Level >= scheduler.SickMachines // the first failure of a worker can come at once
-	if x.proposed > 0 || !needsHosts {
+	if x.proposed > 0 {
 		return
 	}
 	if searches {

@@ -56,7 +56,6 @@ func (w *sprintWorker) Push(i *api.Instruction) {
 func newOpeningScene(t *testing.T) *sprintScene {
 	s := &sprintScene{leader: newLeader(t)}
 	s.s.Advance(s.now.UnixNano())
-	s.step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 	for i := range s.workers {
 		name := fmt.Sprint("w", i)
 		s.step(&scheduler.WorkerUp{Worker: name, Node: name, Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})

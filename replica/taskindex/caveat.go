@@ -2,7 +2,6 @@ package taskindex
 
 import (
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -32,9 +31,5 @@ func (o *overviewer) addCaveats(tasks [caveats]uint64) {
 		o.findNewest(g, o.selectClasses(&filter{token: o.token, caveat: c}))
 		return g
 	}
-	var level uint64
-	o.step(func(s *scheduler.State) { level = s.Level })
-	if feature.Sources.In(level) { // lower levels neither keep these tasks nor select them
-		o.out.Owed = describe(owed)
-	}
+	o.out.Owed = describe(owed)
 }

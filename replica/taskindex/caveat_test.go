@@ -45,10 +45,11 @@ func wantSeen(t *testing.T, f *indexedState, want ...string) {
 }
 
 func TestUnreportedWaitIsACaution(t *testing.T) {
-	f := newIndexedState(t, 8)
+	const levelWithoutSources = 8 // of release 0.8, whose tasks stay in the state
+	f := newIndexedState(t, levelWithoutSources)
 	f.apply(workerUp("w", 4))
 	f.run("old-level", "panic: no", scheduler.TaskOptions{})
-	f.apply(&scheduler.RaiseLevel{Level: 9})
+	f.apply(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 	old := &scheduler.Submit{ID: "old-client", Kind: scheduler.Run, Unreported: true}
 	logged, err := scheduler.DecodeCommand(wire.NewReader(old.AppendTo(nil)))
 	if err != nil {

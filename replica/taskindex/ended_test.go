@@ -16,7 +16,7 @@ import (
 func TestEachTaskIsOnOnePage(t *testing.T) {
 	for seed := range seeds.Range(1, 300) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		f := newIndexedState(t, scheduler.QueueLimits)
+		f := newIndexedState(t, scheduler.NewestLevel)
 		var want []string
 		for i := range 1 + r.IntN(40) {
 			want = append(want, fmt.Sprint("t", i))

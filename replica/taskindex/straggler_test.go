@@ -14,26 +14,24 @@ import (
 
 func TestStragglers(t *testing.T) {
 	for name, c := range map[string]struct {
-		level        uint64
 		done         int    // attempts with one input that have succeeded
 		running      int    // attempts that have not ended
 		inputs       uint64 // of each of these
 		typical, age time.Duration
 		want         int
 	}{
-		"hung":                     {5, 5, 2, 1, 200 * time.Millisecond, 10 * time.Second, 2},
-		"too young to tell":        {5, 5, 2, 1, 200 * time.Millisecond, 9 * time.Second, 0},
-		"less than five times":     {5, 5, 1, 1, time.Minute, 299 * time.Second, 0},
-		"five times":               {5, 5, 1, 1, time.Minute, 300 * time.Second, 1},
-		"a batch may take longer":  {5, 5, 1, 10, time.Second, 49 * time.Second, 0},
-		"a slow batch":             {5, 5, 1, 10, time.Second, 50 * time.Second, 1},
-		"one of two inputs":        {5, 1, 1, 1, time.Second, time.Hour, 1},
-		"one quick input of many":  {5, 1, 8, 1, time.Second, time.Hour, 0},
-		"nothing to compare with":  {5, 0, 1, 1, 0, time.Hour, 0},
-		"more than a job can name": {5, 5, 20, 1, time.Second, time.Hour, maxStragglers},
-		"no tallies at this level": {4, 5, 1, 1, time.Second, time.Hour, 0},
+		"hung":                     {5, 2, 1, 200 * time.Millisecond, 10 * time.Second, 2},
+		"too young to tell":        {5, 2, 1, 200 * time.Millisecond, 9 * time.Second, 0},
+		"less than five times":     {5, 1, 1, time.Minute, 299 * time.Second, 0},
+		"five times":               {5, 1, 1, time.Minute, 300 * time.Second, 1},
+		"a batch may take longer":  {5, 1, 10, time.Second, 49 * time.Second, 0},
+		"a slow batch":             {5, 1, 10, time.Second, 50 * time.Second, 1},
+		"one of two inputs":        {1, 1, 1, time.Second, time.Hour, 1},
+		"one quick input of many":  {1, 8, 1, time.Second, time.Hour, 0},
+		"nothing to compare with":  {0, 1, 1, 0, time.Hour, 0},
+		"more than a job can name": {5, 20, 1, time.Second, time.Hour, maxStragglers},
 	} {
-		f := newIndexedState(t, c.level)
+		f := newIndexedState(t, scheduler.NewestLevel)
 		f.apply(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 32}, &scheduler.OpenJob{ID: "j"})
 		submit := func(first, count uint64) string {
 			id := fmt.Sprint("j.", first)
@@ -75,7 +73,7 @@ func TestStragglers(t *testing.T) {
 
 // One long input does not hide a straggler, and a job of handlers learns that it can ask for second attempts.
 func TestStragglerOfHandlers(t *testing.T) {
-	f := newIndexedState(t, scheduler.Speculation)
+	f := newIndexedState(t, scheduler.NewestLevel)
 	needs := []string{"handler:h"}
 	f.apply(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: needs}, &scheduler.OpenJob{ID: "j"})
 	for i, took := range []time.Duration{time.Second, time.Hour, time.Second, 0} {

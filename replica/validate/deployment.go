@@ -6,11 +6,11 @@ import (
 	"farm/scheduler"
 )
 
-func deploy(c *scheduler.Deploy, farm Farm) *Refusal {
+func deploy(c *scheduler.Deploy) *Refusal {
 	d := &c.Deployment
-	err := cmp.Or(attachments(d.Attached, farm), requirements(d.Requires, 0, farm), capabilities("the deployment requires", d.Needs, scheduler.MaxNeeds))
+	err := cmp.Or(attachments(d.Attached), requirements(d.Requires, 0), capabilities("the deployment requires", d.Needs, scheduler.MaxNeeds))
 	for i := range c.Others {
-		err = cmp.Or(err, deploy(&c.Others[i], farm))
+		err = cmp.Or(err, deploy(&c.Others[i]))
 	}
 	return err
 }

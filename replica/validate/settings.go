@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
@@ -70,8 +69,7 @@ func worker(c *scheduler.WorkerUp) *Refusal {
 
 var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleCall, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
 
-func token(c *scheduler.CreateToken, farm Farm) *Refusal {
-	level, _ := farm()
+func token(c *scheduler.CreateToken) *Refusal {
 	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
 	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
 	case !slices.Contains(roles, c.Role):
@@ -82,8 +80,6 @@ func token(c *scheduler.CreateToken, farm Farm) *Refusal {
 		return invalid("a token for nodes cannot have patterns such as %s, because each node has all data", names.Quote(patterns[0]))
 	case c.Role == scheduler.RoleWork && !slices.Contains(c.Queues, "*"):
 		return invalid("a token with the role work can only have patterns of handlers and namespaces, because a worker serves its handlers in all queues")
-	case c.Role == scheduler.RoleWork && len(c.Namespaces) > 0 && level < scheduler.WorkNamespaces:
-		return invalid("a token with the role work and namespaces needs feature level %d: upgrade all nodes", scheduler.WorkNamespaces)
 	case c.Role == scheduler.RoleWorker && len(c.Namespaces) == 0:
 		return invalid("a token with the role worker needs a pattern of namespaces, such as '*', because its workers run cells")
 	case most > scheduler.MaxPatterns:
@@ -96,19 +92,17 @@ func token(c *scheduler.CreateToken, farm Farm) *Refusal {
 		}
 	}
 	return cmp.Or(
-		callerGrant(&c.Grant, level),
-		allowances(&c.Grant, farm),
+		callerGrant(&c.Grant),
+		allowances(&c.Grant),
 		name(names.Name.UpTo(scheduler.MaxTokenName), "token name", c.Name),
 		duration("lifetime", c.Lifetime, 0, scheduler.MaxTokenLifetime))
 }
 
 // callerGrant checks the settings of a token if it has the role call.
-func callerGrant(g *scheduler.Grant, level uint64) *Refusal {
+func callerGrant(g *scheduler.Grant) *Refusal {
 	switch {
 	case g.Role != scheduler.RoleCall:
 		return nil
-	case !feature.FinalAnswers.In(level):
-		return invalid("%v", feature.FinalAnswers.Refusal())
 	case len(g.Allow) > 0:
 		return invalid("a token with the role call brings no code, so it needs no allowance")
 	}
@@ -120,13 +114,7 @@ func callerGrant(g *scheduler.Grant, level uint64) *Refusal {
 	return nil
 }
 
-func allowances(g *scheduler.Grant, farm Farm) *Refusal {
-	if len(g.Allow) == 0 {
-		return nil
-	}
-	if level, _ := farm(); level < scheduler.StatedKinds { // older nodes could not read the command
-		return invalid("a token can allow programs and commands from feature level %d on, but the farm has level %d: upgrade all nodes", scheduler.StatedKinds, level)
-	}
+func allowances(g *scheduler.Grant) *Refusal {
 	for i, kind := range g.Allow {
 		switch {
 		case kinds.Of(kind, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= kind:

@@ -10,7 +10,6 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/resources"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
@@ -34,7 +33,7 @@ func task(c *scheduler.Submit, farm Farm) *Refusal {
 	}
 	return cmp.Or(
 		optionalName("namespace name", c.Namespace),
-		fromNow("delay", c.Delay, farm),
+		duration("delay", c.Delay, 0, int64(taskopts.MaxHorizon)),
 		count("number of retries", c.Retries, 0, scheduler.MaxRetries),
 		body("task", c.Body),
 		reference("job", c.Job),
@@ -60,10 +59,9 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 	}
 	return cmp.Or(
 		kind(o, farm),
-		method(c, farm),
-		attachments(o.Attached, farm),
-		requirements(o.Requires, c.Timeout, farm),
-		lossLimit(o.FailAfterLosses, farm),
+		attachments(o.Attached),
+		requirements(o.Requires, c.Timeout),
+		lossLimit(o.FailAfterLosses),
 		optionalName("queue name", o.Queue),
 		uniqueKey(o.Unique),
 		times(&o.Timing, farm),
@@ -77,16 +75,13 @@ func kind(o *scheduler.TaskOptions, farm Farm) *Refusal {
 		return nil
 	}
 	level, _ := farm()
-	if o.Attached.HasPlain() && level < scheduler.PlainBundles {
-		return invalid("%v", scheduler.ErrPlainBundles)
-	}
 	if err := kinds.OfNeeds(o.Work, o.Needs).CheckLevel(level); err != nil {
 		return invalid("%v", err)
 	}
 	return nil
 }
 
-func attachments(a *scheduler.Attachments, farm Farm) *Refusal {
+func attachments(a *scheduler.Attachments) *Refusal {
 	if a == nil {
 		return nil
 	}
@@ -99,13 +94,9 @@ func attachments(a *scheduler.Attachments, farm Farm) *Refusal {
 			return r
 		}
 	}
-	limit := uint64(bundle.MaxSmallSize)
-	if level, _ := farm(); feature.LargeFiles.In(level) {
-		limit = bundle.MaxSize
-	}
 	return cmp.Or(
-		attachedValue("the shared files have", a.Shared, limit),
-		attachedValue("the input files have", a.Input, limit),
+		attachedValue("the shared files have", a.Shared, bundle.MaxSize),
+		attachedValue("the input files have", a.Input, bundle.MaxSize),
 		attachedValue("the shared files have", a.PlainShared, bundle.MaxSmallSize),
 		attachedValue("the input files have", a.PlainInput, bundle.MaxSmallSize))
 }
@@ -122,12 +113,9 @@ func attachedValue(subject string, m *chunk.Manifest, limit uint64) *Refusal {
 	return nil
 }
 
-func requirements(r *scheduler.Requirements, timeout int64, farm Farm) *Refusal {
+func requirements(r *scheduler.Requirements, timeout int64) *Refusal {
 	if r == nil {
 		return nil
-	}
-	if level, _ := farm(); level < scheduler.Resources {
-		return invalid("%v", feature.Resources.Refusal())
 	}
 	if timeout > 0 && r.Duration > timeout {
 		return invalid("the duration %v is longer than the timeout of %v: raise the timeout", time.Duration(r.Duration), time.Duration(timeout))
@@ -135,13 +123,7 @@ func requirements(r *scheduler.Requirements, timeout int64, farm Farm) *Refusal 
 	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, scheduler.MaxAhead))
 }
 
-func lossLimit(n int32, farm Farm) *Refusal {
-	if n == 0 {
-		return nil
-	}
-	if level, _ := farm(); level < feature.LossLimit.Level() {
-		return invalid("%v", feature.LossLimit.Refusal())
-	}
+func lossLimit(n int32) *Refusal {
 	if n < taskopts.NeverFail || n > taskopts.MaxLossLimit {
 		return invalid("the loss limit %d is out of range: use 1 to %d, 0 for the default, or %d for none", n, taskopts.MaxLossLimit, taskopts.NeverFail)
 	}
@@ -173,33 +155,10 @@ func times(t *scheduler.Timing, farm Farm) *Refusal {
 	return cmp.Or(
 		duration("backoff", t.Backoff, 0, scheduler.MaxBackoff),
 		duration("longest backoff", t.BackoffMax, t.Backoff, scheduler.MaxBackoff),
-		fromNow("deadline", t.Within, farm),
+		duration("deadline", t.Within, 0, int64(taskopts.MaxHorizon)),
 		duration("retention", cmp.Or(t.Keep, scheduler.MinKeep), scheduler.MinKeep, scheduler.MaxKeep),
 		date("deadline", t.Deadline, farm),
 		date("start time", t.At, farm))
-}
-
-// horizon returns the longest time from now to a start time or deadline, and the end of the
-// refusal of a longer one.
-func horizon(level uint64) (most time.Duration, remark string) {
-	if feature.DistantTimes.In(level) {
-		return taskopts.MaxHorizon, ""
-	}
-	return taskopts.MaxAhead, "; " + feature.DistantTimes.Refusal().Error()
-}
-
-// fromNow checks the nanoseconds until a start time or deadline.
-func fromNow(noun string, d int64, farm Farm) *Refusal {
-	if 0 <= d && d <= scheduler.MaxAhead { // valid at each level
-		return nil
-	}
-	level, _ := farm()
-	most, remark := horizon(level)
-	r := duration(noun, d, 0, int64(most))
-	if r != nil {
-		r.Message += remark
-	}
-	return r
 }
 
 // date checks a calendar time. 0 means none.
@@ -207,10 +166,9 @@ func date(noun string, at int64, farm Farm) *Refusal {
 	if at == 0 {
 		return nil
 	}
-	level, now := farm()
-	if most, remark := horizon(level); at < 0 || at-now > int64(most) {
-		return invalid("the %s %s is out of range: use a time after 1970 and at most %d days ahead%s",
-			noun, time.Unix(0, at).UTC().Format(time.RFC3339), most/(24*time.Hour), remark)
+	if _, now := farm(); at < 0 || at-now > int64(taskopts.MaxHorizon) {
+		return invalid("the %s %s is out of range: use a time after 1970 and at most %d days ahead",
+			noun, time.Unix(0, at).UTC().Format(time.RFC3339), taskopts.MaxHorizon/(24*time.Hour))
 	}
 	return nil
 }
@@ -270,17 +228,6 @@ func imports(home string, s *scheduler.Sharing) *Refusal {
 		if x.Name == home {
 			return invalid("the task runs in namespace %s, so it cannot import it: use its variables without a prefix", home)
 		}
-	}
-	return nil
-}
-
-// method checks the level for a program with a namespace.
-func method(c *scheduler.Submit, farm Farm) *Refusal {
-	if c.Namespace == "" || c.Options.Work != string(kinds.Program) {
-		return nil
-	}
-	if level, _ := farm(); level < scheduler.Methods {
-		return invalid("%v", feature.Methods.Refusal())
 	}
 	return nil
 }

@@ -36,27 +36,27 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 	case *scheduler.As:
 		return Command(c.Command, farm)
 	case *scheduler.Submit:
-		return cmp.Or(newID("task ID", c.ID, farm), task(c, farm))
+		return cmp.Or(name(names.ID, "task ID", c.ID), task(c, farm))
 	case *scheduler.OpenJob:
-		return cmp.Or(newID("job ID", c.ID, farm), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached, farm))
+		return cmp.Or(name(names.ID, "job ID", c.ID), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))
 	case *scheduler.OpenStep:
 		if c.Task == nil {
-			return newID("step ID", c.ID, farm)
+			return name(names.ID, "step ID", c.ID)
 		}
-		return cmp.Or(newID("step ID", c.ID, farm), task(c.Task, farm))
+		return cmp.Or(name(names.ID, "step ID", c.ID), task(c.Task, farm))
 	case *scheduler.SetQueue:
 		return queue(c)
 	case *scheduler.PutSchedule:
 		return schedule(c, farm)
 	case *scheduler.Deploy:
-		return deploy(c, farm)
+		return deploy(c)
 	case *scheduler.CreateToken:
-		return token(c, farm)
+		return token(c)
 	case *scheduler.WorkerUp:
 		return worker(c)
 	case *scheduler.ChangeSchedule:
 		if c.Change == scheduler.RunNow && names.Name.Valid(c.Name) {
-			return newID("task ID", scheduler.RunID(c.Name, c.ID), farm)
+			return name(names.ID, "task ID", scheduler.RunID(c.Name, c.ID))
 		}
 		return cmp.Or(reference("schedule", c.Name), reference("token", c.ID))
 	}
@@ -162,18 +162,6 @@ func optionalName(noun, s string) *Refusal {
 		return nil
 	}
 	return name(names.Name, noun, s)
-}
-
-// newID checks the ID of a new task or job.
-func newID(noun, id string, farm Farm) *Refusal {
-	if names.Name.Valid(id) {
-		return nil
-	}
-	if level, _ := farm(); level < scheduler.WideIDs && names.ID.Valid(id) {
-		return invalid("the %s %s contains ':' or '@': these characters need feature level %d, which the farm reaches when all of its nodes are upgraded",
-			noun, names.Quote(id), scheduler.WideIDs)
-	}
-	return name(names.ID, noun, id)
 }
 
 // maxReference is more than the length of any name or derived ID.

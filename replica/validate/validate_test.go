@@ -120,7 +120,7 @@ func TestAgreesWithScheduler(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Advance(today)
-		s.Step(&scheduler.RaiseLevel{Level: scheduler.WideIDs - seed%2})
+		s.Step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
 		s.Step(&scheduler.Secure{Stage: scheduler.StageSecured, Members: []scheduler.Member{{Node: "n", Key: scheduler.Fingerprint{1}}},
 			Authority: scheduler.Authority{PrivateKey: []byte{1}}, Admin: scheduler.Fingerprint{2}})
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
@@ -134,7 +134,7 @@ func TestAgreesWithScheduler(t *testing.T) {
 			t.Fatalf("seed %d: %T with %s: %v, but the scheduler answers %v", seed, c, g.text, got, want)
 		case !strings.Contains(got.Message, g.text):
 			t.Fatalf("seed %d: the value %s is missing in: %s", seed, g.text, got.Message)
-		case !slices.ContainsFunc([]string{": use ", "the limit is ", "need feature level 3"}, func(rule string) bool { return strings.Contains(got.Message, rule) }):
+		case !slices.ContainsFunc([]string{": use ", "the limit is "}, func(rule string) bool { return strings.Contains(got.Message, rule) }):
 			t.Fatalf("seed %d: the rule is missing in: %s", seed, got.Message)
 		}
 		refused++

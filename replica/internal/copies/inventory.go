@@ -220,7 +220,7 @@ func (v *inventory) inDoubt() bool {
 
 // Report describes the chunks that this node lacks.
 func (k *Keeper) Report() *api.CopiesReport {
-	applied, shared := k.store.FSM.Applied(), k.inLocalFarm() && k.store.Level() >= scheduler.ChunkFiles
+	applied, shared := k.store.FSM.Applied(), k.inLocalFarm()
 	v := &k.inventory
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -166,7 +166,7 @@ func (k *Keeper) endUploads(ctx context.Context) {
 func (k *Keeper) hasUploadsToEnd() (has bool) {
 	k.store.FSM.View(func(s *scheduler.State) {
 		chunks, _ := s.Uploads()
-		has = chunks > 0 && s.Level >= scheduler.EndedUploads
+		has = chunks > 0
 	})
 	return has
 }

@@ -79,14 +79,12 @@ func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []consensu
 	if err := k.store.Barrier(ctx); err != nil {
 		return err
 	}
-	if k.store.Level() >= scheduler.ChunkFiles {
-		if err := k.store.Commit(ctx, &scheduler.FenceUploads{Below: k.store.FSM.Applied() + 1}); err != nil {
-			return err
-		}
-		list, needed := nodes()
-		if err := k.awaitComplete(ctx, list, needed); err != nil {
-			return err
-		}
+	if err := k.store.Commit(ctx, &scheduler.FenceUploads{Below: k.store.FSM.Applied() + 1}); err != nil {
+		return err
+	}
+	list, needed := nodes()
+	if err := k.awaitComplete(ctx, list, needed); err != nil {
+		return err
 	}
 	if !k.leadsIn(term) { // another leader may have taken uploads meanwhile
 		return errDeposed

@@ -140,9 +140,6 @@ func (k *Keeper) requestFence(ctx context.Context) error {
 
 // raiseFence raises the fence above a ticket, as far as the running uploads of this leader allow.
 func (k *Keeper) raiseFence(ctx context.Context, ticket uint64) error {
-	if k.store.Level() < scheduler.ChunkFiles {
-		return nil
-	}
 	for range 2 { // if the ticket is the newest index, only the first command lets the second one pass
 		below := k.uploads.lowestTicket(k.store.FSM.Applied)
 		if fence := k.fence(); fence > ticket || fence >= below {

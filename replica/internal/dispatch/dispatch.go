@@ -57,7 +57,6 @@ type Dispatcher struct {
 	proposedSchedules atomic.Int32    // number of proposed schedule commands without a result
 	calendarMoved     atomic.Bool     // the calendar may have changed, so rewindSchedules must run
 	full              atomic.Bool     // the farm refuses new work because disks are full
-	recordsUsage      atomic.Bool     // the farm has the level RecordedUsage
 	loggedRevisions   map[uint64]bool // revisions of unreadable schedules that were logged; mu guards it
 
 	mu           sync.Mutex
@@ -123,7 +122,6 @@ func (d *Dispatcher) Applied(a store.Applied) {
 	d.nextDeadline.Store(a.State.NextDeadline())
 	d.nextSchedule.Store(a.State.NextSchedule())
 	d.full.Store(a.State.Full() != "")
-	d.recordsUsage.Store(a.State.Level >= scheduler.RecordedUsage)
 	for i, c := range a.Commands {
 		if _, report := scheduler.WithoutToken(c).(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
 			d.refused.Add(1)

@@ -8,6 +8,6 @@
 // The package never decides which worker gets a task, because the scheduler does. Package leases has
 // the rules for sessions, leases and sprints.
 //
-// A worker machine gets the capability level:N for each feature level from 3 that it supports (machine.go). Work that
-// an older machine would misread must need that capability.
+// A worker machine gets the capability level:N for each feature level that it supports (machine.go).
+// Stored work has such needs, and work that a machine of the last release would misread must have one.
 package dispatch

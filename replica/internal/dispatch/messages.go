@@ -5,16 +5,12 @@ import (
 	"reflect"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
 
 // checkMessages returns a report, or its failure if one of its messages could never arrive.
 func (x *session) checkMessages(c *api.Complete) *api.Complete {
-	if len(c.Timers)+len(c.Replies) > 0 && !feature.Replies.In(x.d.store.Level()) { // older nodes could not read the command
-		return leases.FailedReport(c, "invalid", feature.Replies.Refusal())
-	}
 	if len(c.Misfits) == 0 {
 		return c
 	}

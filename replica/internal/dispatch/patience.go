@@ -35,8 +35,7 @@ func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 // reportHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel
 // or proxy also closes the connection of a worker that lives.
 func (d *Dispatcher) reportHangUp(stream context.Context, x *session, h *api.Hello) {
-	relayed := d.store.Level() >= scheduler.ReturningWorkers &&
-		slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: h.LocalAddress, Remote: h.RemoteAddress})
+	relayed := slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: h.LocalAddress, Remote: h.RemoteAddress})
 	if slowlink.NewProbe(stream).HungUp() && !relayed {
 		d.mu.Lock()
 		defer d.mu.Unlock()

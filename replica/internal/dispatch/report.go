@@ -9,7 +9,6 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/values"
 	"farm/replica/leases"
@@ -19,59 +18,28 @@ import (
 // maxShortage is the greatest length of api.Complete.Shortage in the log, in bytes.
 const maxShortage = 300
 
-// fitToLevel returns a report without the parts that older nodes could not read, or a failure if it needs them.
-func (x *session) fitToLevel(c *api.Complete) *api.Complete {
-	level := x.d.store.Level()
-	if c.Condition != nil && (x.HasHandlers() || level < scheduler.Conditions) {
-		c.Condition = nil
-	}
-	if c.Until != 0 && level < scheduler.WaitingHandlers {
-		c.Until = 0
-	}
-	c.VotesToStop = c.VotesToStop && feature.RecordedSteps.In(level)
-	if !x.d.recordsUsage.Load() {
-		c.Usage = nil
-	}
-	if c.Outcome.GetLeft() != nil && level < scheduler.NamedFiles {
-		c.Outcome.Left = nil
-	}
-	if c.Files != nil && level < scheduler.StatedKinds {
-		c = leases.FailedReport(c, "invalid", errors.New("a task of this kind cannot have output files"))
-	}
-	if c.Removes && level < scheduler.Deployments {
-		c = leases.FailedReport(c, "invalid", feature.Deployments.Refusal())
-	}
-	if c.Shortage != "" && !feature.DraftShortages.In(level) {
-		c.Shortage = ""
-	}
-	if !feature.Sprints.In(level) {
-		c.Notes, c.Oversized = nil, false
-	}
-	c.Shortage = text.Clip(c.Shortage, maxShortage)
-	return c
-}
-
 // prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
 // a report that the farm cannot take into a failure.
 func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
-	c = x.fitToLevel(c)
+	if x.HasHandlers() {
+		c.Condition = nil
+	}
+	c.Shortage = text.Clip(c.Shortage, maxShortage)
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
 	x.d.adviseStoreEvery(c)
-	if !apiconv.ReportCommunicates(c) {
+	if c.Access == nil {
 		return c, nil
 	}
 	var refusal, denial error
 	var owner string
 	x.d.store.FSM.View(func(s *scheduler.State) {
 		switch t := s.Task(c.Task); {
-		case s.Level < scheduler.Transactions:
-			refusal = apiconv.ErrNoTransactions
-		case slices.ContainsFunc(c.Access.GetWrites(), (*api.NamespaceDelta).GetDrop): // only PlanAccess checks the level and the tokens
+		case slices.ContainsFunc(c.Access.GetWrites(), (*api.NamespaceDelta).GetDrop): // only PlanAccess checks the tokens
 			refusal = errors.New("only handlers and clients can remove a namespace")
 		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
 			refusal = errors.New("a method that converts JSON cannot change namespaces")
-		case c.Access != nil && apiconv.ReadAt(t) != 0:
+		case apiconv.ReadAt(t) != 0:
 			c.Access.Writes, c.Submits = nil, nil
 			if c.Ending != api.Ending_SUCCESS {
 				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
@@ -108,7 +76,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 }
 
 // checkConfinement returns an error if a subtask has tried to read a namespace that the worker of an ancestor rules out. Step
-// would refuse the report too, but the task would keep the kind of its own error. The access can be nil.
+// would refuse the report too, but the task would keep the kind of its own error.
 func (x *session) checkConfinement(s *scheduler.State, t *scheduler.TaskRecord, a *api.Access) error {
 	for _, read := range a.GetReads() {
 		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != scheduler.OK {

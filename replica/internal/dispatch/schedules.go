@@ -41,9 +41,6 @@ func (d *Dispatcher) RunDue(ctx context.Context) error {
 func (d *Dispatcher) rewindSchedules(now int64) {
 	var list []scheduler.Schedule
 	d.store.FSM.View(func(s *scheduler.State) {
-		if s.Level < scheduler.Calendar {
-			return
-		}
 		for _, x := range s.Schedules() {
 			if !x.Paused {
 				list = append(list, *x)

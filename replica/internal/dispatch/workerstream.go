@@ -107,12 +107,9 @@ func receiveHello(ctx context.Context, g streams.Worker) (*api.Hello, error) {
 // admitWorker adds the worker to the state. If the leader still has a session with an older
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
 func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
-	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
+	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Host: h.Host}
 	up.Offer = apiconv.Offer(h, d.store.Level(), d.store.Clock.LogTime())
 	up.Held = leases.Held(h, d.store.Level())
-	if d.store.Level() >= scheduler.SickMachines {
-		up.Host = h.Host
-	}
 	if denied := d.guard.CheckWorker(ctx, token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
@@ -201,9 +198,6 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 					apiconv.ReuseBodies(s, c.Submits)
 					d.traceChildren(s, c)
 				})
-			}
-			if c.Discarded != (scheduler.DiscardedFiles{}) && d.store.Level() < scheduler.AccountedFiles { // older nodes could not read the command
-				c.Discarded = scheduler.DiscardedFiles{}
 			}
 			if apiconv.MayDivide(c) {
 				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })

@@ -29,7 +29,8 @@ func TestOutputOfRevokedSecondAttempt(t *testing.T) {
 			}
 		}
 	}
-	apply(time.Second, &scheduler.RaiseLevel{Level: scheduler.Speculation}, &scheduler.OpenJob{ID: "j"},
+	apply(time.Second, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.OpenJob{ID: "j"},
+		&scheduler.SpeculateJob{ID: "j", Mode: scheduler.SpeculateAlways},
 		&scheduler.WorkerUp{Worker: "a", Incarnation: 1, Slots: 2},
 		&scheduler.Submit{ID: "quick", Job: "j", Kind: scheduler.Run}, &scheduler.Submit{ID: "slow", Job: "j", Kind: scheduler.Run})
 	apply(2*time.Second, &scheduler.Complete{Task: "quick", Attempt: 1, Worker: "a", Incarnation: 1, Status: scheduler.Success})

@@ -20,7 +20,7 @@ import (
 //
 // So the first call on each connection asks the node for its ID, and all other calls wait for the
 // answer. A wrong node gets none of them. Its connection is closed, and the next call looks up the
-// name again. The question is Peers.Info, which the nodes of all releases answer.
+// name again. The question is Peers.Info.
 //
 // Raft's connections do not speak gRPC. They begin with the hello of package consensus instead.
 

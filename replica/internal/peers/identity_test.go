@@ -18,7 +18,7 @@ import (
 	"farm/internal/dev/faketime"
 )
 
-// fakeNode knows nothing of the check, like a node of an earlier release.
+// fakeNode knows nothing of the check.
 type fakeNode struct {
 	api.UnimplementedPeersServer
 	id               string

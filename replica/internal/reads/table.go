@@ -138,7 +138,7 @@ func (t *Table) place(s *scheduler.State, r *read) {
 	case len(r.avoided) > 0:
 		r.avoided = nil
 	default:
-		r.obstacle = `no connected worker of this release meets the needs of the deployment; see "farm status"`
+		r.obstacle = `no connected worker meets the needs of the deployment; see "farm status"`
 		r.lacksWorker = true
 		t.unplaced.add(r, time.Now())
 	}

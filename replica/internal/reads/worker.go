@@ -42,7 +42,7 @@ func (t *Table) Connect(h *api.Hello, push func(*api.Instruction)) *Worker {
 	w := &Worker{id: h.Worker, incarnation: h.Incarnation, slots: int(h.ReadSlots), push: push, reads: map[uint64]*read{}, copies: map[string]sentCopy{}}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if w.slots > 0 { // an earlier release would take a read for a call
+	if w.slots > 0 {
 		t.workers[w.id] = w
 	}
 	return w
@@ -99,7 +99,7 @@ func (t *Table) send(s *scheduler.State, n *scheduler.NamespaceRecord, r *read, 
 		By:         v.By,
 		Cluster:    s.Cluster(),
 
-		// Without these flags, the program would assume an older farm, and ask for an upgrade.
+		// Workers of release 0.11 and stored programs ask for an upgrade without these flags.
 		MayBlameWorker: true,
 		MayRemove:      true,
 		MayTie:         true,

@@ -2,7 +2,6 @@ package service
 
 import (
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -12,19 +11,14 @@ import (
 // leader changes meanwhile, the whole call is repeated. Changes that were made already stay as
 // they are.
 func (n *Service) changeTasks(c *route.Call, q *api.ChangeTasks) {
-	if q.Change == "purge" && n.store.Level() < scheduler.RetentionByOutcome { // the command would stop the nodes of earlier releases
-		c.Fail(api.Code_INVALID, "%v", feature.Purge.Refusal())
-		return
-	}
 	cmds, err := apiconv.TaskCommands(q)
 	if err != nil {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	hasFinalAnswers := feature.FinalAnswers.In(n.store.Level())
 	for i, cmd := range cmds {
 		if retry, ok := cmd.(*scheduler.Retry); ok {
-			retry.Selected = hasFinalAnswers // the clients of all releases use this call only for selections
+			retry.Selected = true // clients use this call only for selections
 		}
 		cmds[i] = c.Request(cmd)
 	}

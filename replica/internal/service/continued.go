@@ -80,5 +80,5 @@ func (n *Service) cancelUnlessContinued(c *route.Call, q *api.CancelJob) {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return
 	}
-	n.cancelJob(c, q.GetId())
+	n.operate(c, apiconv.OperationOf(c.Call))
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -41,11 +40,7 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 			return listed || c.Limited != nil && !c.Limited.SeesJob(j.By)
 		}))
 	}
-	paged := false // an older leader would ignore a cursor
-	n.store.FSM.View(func(s *scheduler.State) {
-		add(s.OpenJobs())
-		paged = s.Level >= scheduler.JobRules
-	})
+	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
 	for more := q.State != "open" && q.State != "running"; more && n.life.Ctx.Err() == nil; {
 		n.store.FSM.View(func(s *scheduler.State) {
@@ -58,7 +53,7 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 		})
 	}
 	jobs, next := l.Newest(), ""
-	if paged && len(jobs) > limit {
+	if len(jobs) > limit {
 		next = fmt.Sprintf(jobCursor, jobs[limit-1].Created, jobs[limit-1].Id)
 	}
 	jobs = jobs[:min(len(jobs), limit)]
@@ -184,43 +179,4 @@ func (n *Service) mayRetry(c *route.Call, job string) bool {
 		}
 	}
 	return true
-}
-
-const (
-	// maxCancelled is the approximate number of tasks that one CancelJob command may cancel. No
-	// other command is applied meanwhile. cancelJob therefore cancels the tasks of a larger job
-	// one by one first.
-	maxCancelled = 10_000
-	// cancelBatch is the number of tasks that cancelJob examines before it unlocks the state.
-	cancelBatch = 50_000
-)
-
-// cancelJob cancels a job. Without the feature Portions, it first cancels the tasks of a large job
-// one by one, until about maxCancelled are left.
-func (n *Service) cancelJob(c *route.Call, id string) {
-	for before, more := uint64(math.MaxUint64), !feature.Portions.In(n.store.Level()); more; {
-		var cmds []scheduler.Command
-		n.store.FSM.View(func(s *scheduler.State) {
-			j := s.Job(id)
-			more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged
-			if !more {
-				return
-			}
-			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.TaskRecord) bool {
-				if t.Job == id && t.State == scheduler.Queued {
-					cmds = append(cmds, c.Request(&scheduler.Cancel{ID: t.ID}))
-				}
-				return len(cmds) < apiconv.MaxChanged
-			})
-		})
-		cancelled := make(chan error, 1)
-		n.store.ProposeAll(n.life.Ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
-		select {
-		case err := <-cancelled:
-			more = more && err == nil
-		case <-n.life.Ctx.Done():
-			return
-		}
-	}
-	n.operate(c, apiconv.OperationOf(c.Call))
 }

@@ -112,7 +112,7 @@ func historyView(s *scheduler.State, name string) *api.History {
 	return h
 }
 
-// restoreBody returns the body of the task for a request. Below its feature level, all nodes refuse a body with two versions.
+// restoreBody returns the body of the task for a request.
 func restoreBody(q *api.RestoreNamespace) []byte {
 	if q.GetStep() != "" {
 		return scheduler.UndoBody(q.Step)

@@ -19,9 +19,6 @@ const maxReadBytes = 4 << 20
 // largeValueCost is added for each large value, because the log waits while its first chunk is read.
 const largeValueCost = 16 << 10
 
-// pinnedReads is the level from which nodes pin log indexes. An older leader would ignore Work.ReadAt.
-const pinnedReads = 3
-
 // readVariables answers with variables of one log index.
 func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > scheduler.MaxNamespaces {
@@ -29,7 +26,7 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 		return
 	}
 	var pinned uint64
-	if q.GetPin() && n.store.Level() >= pinnedReads {
+	if q.GetPin() {
 		pinned = n.store.FSM.Pin()
 	}
 	out, err := &api.VariableList{}, n.life.Ctx.Err()

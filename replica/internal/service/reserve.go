@@ -17,11 +17,7 @@ const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.
 func (n *Service) reserve(c *route.Call, q *api.Commit) {
-	switch {
-	case n.store.Level() < scheduler.Reservations:
-		c.Fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
-		return
-	case len(q.Reserve) > scheduler.MaxImports:
+	if len(q.Reserve) > scheduler.MaxImports {
 		c.Fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), scheduler.MaxImports)
 		return
 	}

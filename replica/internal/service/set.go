@@ -12,7 +12,6 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
@@ -156,9 +155,6 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	case !now.busy && x.n.values.Unchanged(now.stored, d):
 		d = namespace.Delta{}
 	}
-	if err := x.checkLevel(d.Put["v/"+x.q.Key]); err != nil {
-		return nil, err
-	}
 	delta := values.DeltaOf(d)
 	if old != nil {
 		// The change also fits if the variable gets another value of the same type first.
@@ -189,19 +185,6 @@ func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.It
 		}
 	}
 	return list
-}
-
-// checkLevel refuses the item of a variable that is too large for the farm's feature level.
-func (x *change) checkLevel(item []byte) (err error) {
-	if len(item) <= feature.EarlyVariableBytes || len(item)-len(namespace.VariableHead(item)) <= feature.EarlyVariableBytes {
-		return nil
-	}
-	x.n.store.FSM.View(func(s *scheduler.State) {
-		if !feature.LargeVariables.In(s.Level) {
-			err = errs.Final(api.Code_LIMIT, "%v", feature.LargeVariables.Refusal())
-		}
-	})
-	return err
 }
 
 // changesTypes reports whether a delta does more than give the variable in an item another value of its type.

@@ -144,8 +144,8 @@ func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	return space
 }
 
-// maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, because clients of
-// earlier releases request the status once a second.
+// maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, so that
+// the status of a large farm fits into a message.
 const maxStatusLabels = 2 << 20
 
 // limitLabels removes labels, handlers and counted resources when they exceed maxStatusLabels.

@@ -3,7 +3,6 @@ package service
 import (
 	"farm/api"
 	"farm/internal/base/net/traceparent"
-	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -41,15 +40,8 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	if s.Detached {
 		n.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
 	}
-	if s.Follows != "" && feature.Following.In(n.store.Level()) {
-		cmd.Follows = s.Follows
-	}
-	if feature.Sources.In(n.store.Level()) {
-		cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
-	}
-	if feature.RecordedSteps.In(n.store.Level()) {
-		cmd.Step = s.Step
-	}
+	cmd.Follows, cmd.Step = s.Follows, s.Step
+	cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
@@ -85,7 +77,7 @@ func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
 
 // submitAndWait submits a task and passes it to then when it has finished.
 func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
-	cmd.Awaited = feature.Sources.In(n.store.Level())
+	cmd.Awaited = true
 	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		if err == nil {

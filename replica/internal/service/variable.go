@@ -17,7 +17,7 @@ import (
 const maxAnswer = api.MaxMessage - 64<<10
 
 // getVariable answers with an encoded variable, which the client converts to JSON or Go values.
-// Old clients do not know the encoding and get JSON.
+// A call without GetKey.encoded gets JSON instead.
 func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	if q.Encoded {
 		n.show(c, func(s *scheduler.State) *api.Reply {

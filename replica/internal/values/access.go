@@ -12,7 +12,6 @@ import (
 	"farm/api"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/feature"
 	"farm/internal/work/names"
 	"farm/namespace"
 	"farm/namespace/value"
@@ -70,11 +69,8 @@ func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) 
 	return out, err
 }
 
-// checkDrops returns a refusal unless the farm and all tokens allow a transaction to remove some namespaces.
+// checkDrops returns a refusal unless all tokens allow a transaction to remove some namespaces.
 func checkDrops(s *scheduler.State, dropped map[string]bool, tokens ...string) error {
-	if len(dropped) > 0 && s.Level < scheduler.RemovingCommits {
-		return errs.Final(api.Code_INVALID, "%v", feature.RemovingCommits.Refusal())
-	}
 	for _, name := range slices.Sorted(maps.Keys(dropped)) {
 		if e := CheckNamespace(s, name, tokens...); e != nil {
 			return &transfer.RefusedError{Err: e}

@@ -40,10 +40,10 @@ func beginsVariable(b []byte) bool {
 }
 
 // divideChunks returns the chunks for the log, and those for files in messages.
-func divideChunks(parts []chunk.Chunk, level uint64) (inLog []chunk.Chunk, messages [][]chunk.Chunk) {
+func divideChunks(parts []chunk.Chunk) (inLog []chunk.Chunk, messages [][]chunk.Chunk) {
 	size := transfer.MessageBytes // of the last message
 	for _, p := range parts {
-		if level < scheduler.ChunkFiles || !belongsInFile(p.Bytes) {
+		if !belongsInFile(p.Bytes) {
 			inLog = append(inLog, p)
 			continue
 		}

@@ -23,7 +23,7 @@ const chunksPerRead = 8
 // After other errors, some of the chunks may be committed.
 func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
-	inLog, messages := divideChunks(parts, n.store.Level())
+	inLog, messages := divideChunks(parts)
 	if n.store.InMemory {
 		inLog, messages = parts, nil
 	}
