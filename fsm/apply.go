@@ -68,7 +68,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			m.applyConfiguration(l)
 		}
 		if m.inMemory {
-			m.settleInMemory(l.Index)
+			m.settleInMemory()
 		}
 	}
 	return responses

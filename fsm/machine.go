@@ -96,7 +96,7 @@ func (o *MachineOptions) setDefaults() {
 type Machine struct {
 	opts     MachineOptions
 	files    chunkFiles
-	inMemory bool          // see InMemory and Rehearsal
+	inMemory bool          // see Rehearsal
 	reached  atomic.Uint64 // the state contains all entries up to this index
 
 	applied       progress      // the same index as reached, for callers that wait for it

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/run/overlay"
 	"farm/internal/work/bug"
 	"farm/scheduler"
 )
@@ -155,7 +154,7 @@ func TestRehearsal(t *testing.T) {
 	}
 	r.ApplyBatch(command(1, submit("again", ""))) // the state has this entry
 	r.ApplyBatch(command(2, &scheduler.Cancel{ID: "live"}))
-	r.ApplyBatch(command(overlay.CompactEvery, submit("new", "")))
+	r.ApplyBatch(command(3, submit("new", "")))
 	r.View(func(s *scheduler.State) {
 		if s.Task("again") != nil || s.Task("new") == nil || s.Task("live").State != scheduler.Cancelled {
 			t.Error("the rehearsal does not continue the state")
