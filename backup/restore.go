@@ -29,8 +29,8 @@ type RestoreOptions struct {
 	// FailInterrupted makes the tasks fail that were running. Otherwise they are queued again.
 	FailInterrupted bool
 	// Paused lets the new farm start nothing, expire nothing and take no new work until
-	// [tasks.Client.Unpause]. Clients can read, cancel and remove meanwhile. It raises the feature
-	// level to 10. The backup of a paused farm gives a paused farm in any case.
+	// [tasks.Client.Unpause]. Clients can read, cancel and remove meanwhile. The backup of a paused
+	// farm gives a paused farm in any case.
 	Paused bool
 
 	// NodeID is the ID of the first node; empty: a random one.

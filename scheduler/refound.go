@@ -36,12 +36,16 @@ type Refounding struct {
 	Admin     Fingerprint
 }
 
-// Refound turns the state of a backup into the first state of a new farm. It is not a command:
-// other replicas receive the result as a snapshot. After an error the state is unusable.
+// Refound turns the state of a backup into the first state of a new farm, which has at least
+// FloorLevel. It is not a command: other replicas receive the result as a snapshot. After an error
+// the state is unusable.
 func (s *State) Refound(c *Refounding) error {
-	s.raiseLevel(&RaiseLevel{RestoredFarms})
 	if c.Paused || s.pause.on {
 		s.beginPause()
+	}
+	if floor := (&RaiseLevel{FloorLevel}); s.Level < floor.Level { // not through Step, which would assign tasks
+		s.raiseLevel(floor)
+		s.reviewAtNewLevel(floor)
 	}
 	s.setFull(&SetFull{})
 	s.memory.setMemory(&SetMemory{}, s.rec, s.Level)

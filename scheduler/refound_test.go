@@ -44,7 +44,7 @@ func TestRefoundAnyState(t *testing.T) {
 			checkLines(s), checkBlocked(s)); err != nil {
 			t.Fatal(err)
 		}
-		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < RestoredFarms || s.Epoch < epochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (Start{}) {
+		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < FloorLevel || s.Epoch < epochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (Start{}) {
 			t.Fatalf("the new farm has traits of the original: %+v", s.counters)
 		}
 		for _, old := range before.live.where(func(x *TaskRecord) bool { return x.State == Running && !x.Cancelling && !s.isOverdue(x) }) {
