@@ -16,7 +16,7 @@ import (
 var allowable = []kinds.Name{kinds.Program, kinds.Command}
 
 // allow returns the variables with which the nodes run programs and commands, as far as the farm is secured and
-// this system can run them. Older releases would refuse flags.
+// this system can run them.
 func (c *Cluster) allow() (env []string, err error) {
 	if c.token == nil {
 		return nil, c.checkOpen()

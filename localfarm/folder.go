@@ -85,7 +85,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // Attachment allows this process to use a farm that another process runs.
 type Attachment struct {
 	Addrs []string
-	HTTP  []string // see Cluster.HTTPAddrs; empty if an older release runs the farm
+	HTTP  []string // see Cluster.HTTPAddrs
 	// LacksByKind is the result of the method of Cluster.
 	LacksByKind map[string]string
 	// Gated reports whether the farm was started with ClusterOptions.BeforeWork.

@@ -10,7 +10,7 @@ import (
 const httpOffset = 100
 
 // HTTPAddrs returns the addresses at which the nodes serve probes, metrics and the dashboard. They
-// stay the same when a node restarts. Nodes of releases without HTTP do not listen there.
+// stay the same when a node restarts.
 func (c *Cluster) HTTPAddrs() []string { return slices.Clone(c.http) }
 
 // chooseHTTP reserves an HTTP port for each node. No other node depends on that port, so the folder

@@ -71,8 +71,7 @@ type ClusterOptions struct {
 	NoSandbox bool
 	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise that is ErrPort.
 	AnyPorts bool
-	// BeforeWork, if set, is called when the farm answers, but before any worker can get a task. Its error ends the start. It
-	// needs nodes that support feature level 5.
+	// BeforeWork, if set, is called when the farm answers, but before any worker can get a task. Its error ends the start.
 	BeforeWork func(context.Context, *tasks.Client) error
 	// OnExit, if set, is called in a new goroutine when a node of the started farm ends unexpectedly. The error
 	// contains the exit status and the end of the log. After exit status 73, a restart would fail again.
@@ -294,7 +293,7 @@ func (c *Cluster) startProcess(i int, g *gate) error {
 		args = append(args, c.opt.NodeArgs(i)...)
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
-	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.allowed, c.opt.Env) // older releases would refuse a flag
+	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.allowed, c.opt.Env)
 	cmd.Stdout, cmd.Stderr = log, log
 	g.add(cmd)
 	// The node gets its own process group, so that Ctrl-C in a terminal reaches only the

@@ -133,6 +133,7 @@ func (n *Node) openRaft() error {
 		Guard:    n.keys,
 		LogStore: n.cfg.LogStore,
 		Space:    n.folder.LogSpace,
+		Prepare:  n.members.PrepareToLead,
 
 		SnapshotThreshold: uint64(n.cfg.SnapshotEntries),
 		SnapshotInterval:  n.cfg.SnapshotEvery,

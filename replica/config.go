@@ -141,6 +141,10 @@ func (c *Config) Validate() error {
 	if c.level == 0 {
 		c.level = scheduler.NewestLevel
 	}
+	if c.level < scheduler.FloorLevel {
+		return bad("--hold-level must be at least %[1]d, because this version serves no lower feature level: "+
+			"raise or remove it. To stay at a lower level, keep release 0.%[1]d", scheduler.FloorLevel)
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -186,4 +190,4 @@ func (c *Config) completeOffer() error {
 
 // WorkerLevels returns the feature level that a farm needs for worker machines, and the highest level that
 // this build supports.
-func WorkerLevels() (least, newest uint64) { return scheduler.WorkerMachines, scheduler.NewestLevel }
+func WorkerLevels() (least, newest uint64) { return scheduler.FloorLevel, scheduler.NewestLevel }

@@ -20,6 +20,12 @@
 //
 // A node never runs user source.
 //
+// # The floor
+//
+// A node serves only when its state has reached scheduler.FloorLevel. Below that it replays its log and votes. A
+// leader has always reached the floor, so the parts never ask for a lower level. The files floor.go in this
+// package, in membership and in route have the rules.
+//
 // # A node that is behind
 //
 // A final refusal comes only from the log, or from a state that has passed a read barrier since the request arrived:

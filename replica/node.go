@@ -91,16 +91,19 @@ type Node struct {
 	stopErr    error
 }
 
-// Start starts a node. It returns when the node is a member of a cluster and serves calls. ctx
-// limits only the start. The error can be ErrConfig, ErrLimits, ErrDataInUse, ErrNodeID,
-// ErrJoin, ErrRemoved, ErrOutdated, ErrNewerFormat, or an error of the disk or network. After
-// the start, an error of the disk ends the process. So does a panic of the scheduler at a log entry,
-// even during the start.
+// Start starts a node. It returns when the node is a member of a cluster and serves calls. A
+// folder below scheduler.FloorLevel needs a majority of the nodes for that. ctx limits only the
+// start. The error can be ErrConfig, ErrLimits, ErrDataInUse, ErrNodeID, ErrJoin, ErrRemoved,
+// ErrOutdated, ErrNewerFormat, or an error of the disk or network. After the start, an error of the
+// disk ends the process. So does a panic of the scheduler at a log entry, even during the start.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	if err := checkLimits(cfg.Data); err != nil {
+		return nil, err
+	}
+	if err := refuseOlderNodes(ctx, cfg); err != nil {
 		return nil, err
 	}
 	n := newNode(cfg)
@@ -237,12 +240,12 @@ func (n *Node) startWorker() error {
 			incarnation = w.Incarnation + 1 // the wall clock was set back since the last start
 		}
 	})
+	always := func() bool { return true }
 	var err error
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
 		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
 		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
-		Messages:     func() bool { return n.router.OwnLevel() >= scheduler.Transactions },
-		LargeResults: func() bool { return n.router.OwnLevel() >= scheduler.LargeResults }, Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
+		Messages: always, LargeResults: always, Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
 	if err != nil {
 		return err
 	}

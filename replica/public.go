@@ -72,7 +72,8 @@ var (
 	ErrConfig = errs.ErrConfig
 	// ErrNewerFormat means that a newer version of farm wrote the data folder.
 	ErrNewerFormat = fsm.ErrNewerFormat
-	// ErrJoin means that the node could not become a member of the cluster.
+	// ErrJoin means that the node could not become a member of the cluster, or that another member runs
+	// too old a release.
 	ErrJoin = errs.ErrJoin
 	// ErrOpen means that a data folder does not belong to a secured farm.
 	ErrOpen = security.ErrOpen

@@ -15,11 +15,6 @@ import (
 	"farm/replica/internal/web"
 )
 
-// MaxReadyLag has no effect.
-//
-// Deprecated: A ready node has applied all entries that were committed before the probe.
-const MaxReadyLag = 1024
-
 // readyTimeout is the time in which a ready node applies all that the leader had applied at the probe.
 const readyTimeout = 2 * time.Second
 

@@ -88,6 +88,10 @@ type Config struct {
 	// Now returns the time that NewEntry receives, in nanoseconds since 1970. The default is
 	// clock.Now.
 	Now func() int64
+	// Prepare, if set, runs in each term that this node wins, as soon as all earlier entries are
+	// applied. It can propose commands. IsLeader, Leadership and ReadBarrier acknowledge the
+	// leadership only after it has returned nil. After an error it runs again.
+	Prepare func(*Raft) error
 
 	// LogStore is LogStoreWAL or LogStoreBoltDB. The default is the kind that Dir contains, or
 	// LogStoreWAL for a new folder. The first start records the kind in Dir, and it cannot change.

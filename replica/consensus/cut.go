@@ -104,7 +104,7 @@ func (r *Raft) cutLog() error {
 // all followers if another node leads.
 //
 // A node that has only stepped down lets its snapshots continue. The election may need their receivers, which
-// do not vote before the end. Such a receiver answers no heartbeats if it runs an earlier release.
+// do not vote before the end.
 func (r *Raft) releaseFollowers(hold uint64) {
 	if leader, _, _ := r.Leader(); leader != "" && leader != r.config.ID {
 		r.outbound.release(math.MaxUint64)

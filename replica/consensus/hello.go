@@ -40,8 +40,8 @@ func writeHello(c net.Conn, instance string) error {
 }
 
 // readHello reads a hello and compares its instance with the instance of this node. An empty
-// instance on either side matches any other: the configuration has no instance for a member that
-// an older version of farm added, until the member announces itself.
+// instance on either side matches any other: a stored configuration can lack the instance of a
+// member, until that member announces itself.
 func readHello(c net.Conn, instance string) error {
 	if err := c.SetReadDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return err

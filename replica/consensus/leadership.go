@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// barrierRetry is the wait before another barrier, if raft refused one although this node still
-// leads. That happens during a leadership transfer that fails.
+// barrierRetry is the wait before another barrier, if Config.Prepare has failed, or if raft refused
+// one although this node still leads. That happens during a leadership transfer that fails.
 const barrierRetry = 50 * time.Millisecond
 
 // readiness describes a leader that has applied an entry of its own term. All entries up to index
@@ -22,7 +22,8 @@ type barrier struct {
 }
 
 // watch follows changes of leadership in raft. It proposes a barrier entry in each term that this
-// node wins, and announces the leadership when that entry has been applied.
+// node wins, and announces the leadership when that entry has been applied and Config.Prepare has
+// succeeded.
 func (r *Raft) watch() {
 	var answer chan barrier // result of the newest barrier
 	var retry <-chan time.Time
@@ -87,6 +88,9 @@ func (r *Raft) barrier() chan barrier {
 	err := r.startWait(func() {
 		f := r.raft.Barrier(0)
 		err := f.Error()
+		if err == nil && r.config.Prepare != nil {
+			err = r.config.Prepare(r)
+		}
 		b := barrier{readiness{term: term}, err}
 		if f, ok := f.(raft.IndexFuture); ok {
 			b.index = f.Index()

@@ -80,7 +80,7 @@ func (o *outbound) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req 
 	switch {
 	case o.needs[id].snapshot != snapshot: // it was given up or replaced
 	case err == nil && resp.Success:
-		o.recordAnswer(id) // a follower of an earlier release answers no heartbeats while it installs a snapshot
+		o.recordAnswer(id)
 		o.needs[id] = need{index: req.LastLogIndex}
 	default:
 		delete(o.needs, id)

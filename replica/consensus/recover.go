@@ -28,6 +28,9 @@ func Members(dir string, state raft.SnapshotStore) ([]Server, error) {
 	return toServers(newest.Servers), err
 }
 
+// ServersOf returns the members in a stored configuration.
+func ServersOf(c raft.Configuration) []Server { return toServers(c.Servers) }
+
 // MakeOnlyMember makes a stopped node the only member of its cluster. The node keeps everything in
 // its log. The other members must never start again with their old data, because they could elect
 // their own leader. Config.Address must be set. Config.Bind is ignored.

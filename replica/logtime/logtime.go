@@ -21,12 +21,11 @@ type Reading struct {
 
 // Clock computes the log time on one node. The zero value is ready for use.
 type Clock struct {
-	calendar bool  // the feature level is scheduler.Calendar or higher
-	shift    int64 // nanoseconds from log time to calendar time
-	newest   int64 // log time of the newest known state
-	last     int64 // log time when the elapsed time was at
-	at       int64
-	running  bool // last and at are set
+	shift   int64 // nanoseconds from log time to calendar time
+	newest  int64 // log time of the newest known state
+	last    int64 // log time when the elapsed time was at
+	at      int64
+	running bool // last and at are set
 	// certain is true if last came from a leader, or if this node computed it as the leader.
 	// After a restart it is false, because the node does not know how much time has passed
 	// since the newest entry.
@@ -35,7 +34,7 @@ type Clock struct {
 
 // Saw updates the clock from the state that a node has loaded, or that a log entry has changed.
 func (c *Clock) Saw(s *scheduler.State, elapsed int64) {
-	c.calendar, c.shift, c.newest = s.Level >= scheduler.Calendar, s.Shift, s.Clock
+	c.shift, c.newest = s.Shift, s.Clock
 	c.advance(s.Clock, elapsed)
 }
 
@@ -47,14 +46,13 @@ func (c *Clock) Told(now, elapsed int64) {
 // Now returns the log time. Only the leader may use it for log entries.
 //
 // After a restart of all nodes, nobody knows the log time for certain. Now then adds the time
-// that the wall clock shows as passed since the newest entry. Below the feature level
-// scheduler.Calendar, log time always follows a wall clock that is ahead of it.
+// that the wall clock shows as passed since the newest entry.
 func (c *Clock) Now(r Reading) int64 {
-	if c.calendar && c.certain {
+	if c.certain {
 		c.advance(c.newest, r.Elapsed)
 	} else {
 		c.advance(r.Wall-c.shift, r.Elapsed)
-		c.certain = c.calendar
+		c.certain = true
 	}
 	return c.last
 }

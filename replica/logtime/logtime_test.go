@@ -13,16 +13,16 @@ const (
 	start  = 1_000_000 * hour // reading of the wall clock when the elapsed time is 0
 )
 
-// state returns a state with a clock, a shift and a feature level.
-func state(clock, shift int64, level uint64) *scheduler.State {
+// state returns a state with a clock and a shift.
+func state(clock, shift int64) *scheduler.State {
 	s := &scheduler.State{}
-	s.Clock, s.Shift, s.Level = clock, shift, level
+	s.Clock, s.Shift = clock, shift
 	return s
 }
 
 func TestWallClockDoesNotMoveLogTime(t *testing.T) {
 	var c Clock
-	c.Saw(state(start, 0, scheduler.Calendar), 0)
+	c.Saw(state(start, 0), 0)
 	for _, step := range []struct{ wall, elapsed, want int64 }{
 		{start, 0, start},
 		{start + 5*hour + second, second, start + second},
@@ -43,7 +43,7 @@ func TestRestartOfAllNodes(t *testing.T) {
 		{start + shift - 3*hour, start + second}, // the clock is slow: log time never runs backwards
 	} {
 		var x Clock
-		x.Saw(state(start, shift, scheduler.Calendar), 0)
+		x.Saw(state(start, shift), 0)
 		if got := x.Now(Reading{c.wall, second}); got != c.want {
 			t.Errorf("the log time is off by %v", time.Duration(got-c.want))
 		}
@@ -56,7 +56,7 @@ func TestRestartOfAllNodes(t *testing.T) {
 // A node that restarts while others run gets the log time from the leader.
 func TestLeaderTellsTheLogTime(t *testing.T) {
 	var c Clock
-	c.Saw(state(start, 0, scheduler.Calendar), 0)
+	c.Saw(state(start, 0), 0)
 	c.Told(start+hour, second)
 	if got := c.Now(Reading{start + 9*hour, 2 * second}); got != start+hour+second {
 		t.Errorf("the log time is off by %v", time.Duration(got-start-hour-second))
@@ -64,26 +64,6 @@ func TestLeaderTellsTheLogTime(t *testing.T) {
 	c.Told(start-hour, 3*second) // from a former leader
 	if got := c.Now(Reading{start, 3 * second}); got < start {
 		t.Errorf("the log time is %v before the newest entry", time.Duration(start-got))
-	}
-}
-
-// Below the feature level scheduler.Calendar, log time follows a wall clock that is ahead. If
-// the wall clock is behind, log time advances with the elapsed time.
-func TestFirstLevel(t *testing.T) {
-	var c Clock
-	c.Saw(state(start, 0, scheduler.FirstLevel), 0)
-	for _, step := range []struct{ wall, elapsed, want int64 }{
-		{start, 0, start},
-		{start + 5*hour, second, start + 5*hour},
-		{start, 2 * second, start + 5*hour + second},
-	} {
-		if got := c.Now(Reading{step.wall, step.elapsed}); got != step.want {
-			t.Errorf("after %v the log time is off by %v", time.Duration(step.elapsed), time.Duration(got-step.want))
-		}
-	}
-	c.Saw(state(start+5*hour+second, 0, scheduler.Calendar), 3*second)
-	if got, want := c.Now(Reading{start, 3 * second}), start+5*hour+2*second; got != want {
-		t.Errorf("when the level rises the log time is off by %v", time.Duration(got-want))
 	}
 }
 

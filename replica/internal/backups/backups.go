@@ -23,7 +23,6 @@ import (
 	"farm/replica/internal/raftstore"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
-	"farm/scheduler"
 )
 
 // Limits of backups.
@@ -93,32 +92,10 @@ func (n *Sender) Backup(who security.Caller, s api.Farm_BackupServer) error {
 func (n *Sender) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, route.HoldTime)
 	defer cancel()
-	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, &n.store.Store) }
-	if n.store.Level() == scheduler.FirstLevel && !n.store.Leads() {
-		confirmed = n.oldLeaderApplied
-	}
-	if goal := confirmed(ctx); goal == 0 || n.store.FSM.WaitApplied(ctx, goal) != nil || n.store.Cluster() == "" {
+	if goal := n.peers.LeaderApplied(ctx, &n.store.Store); goal == 0 || n.store.FSM.WaitApplied(ctx, goal) != nil {
 		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.store.ID)
 	}
 	return nil
-}
-
-// oldLeaderApplied is LeaderApplied for a leader that may run release 0.1, which confirms its
-// index only as part of a status.
-func (n *Sender) oldLeaderApplied(ctx context.Context) uint64 {
-	c, err := n.peers.Conn(peers.Leader(&n.store.Store))
-	if err != nil {
-		return 0
-	}
-	_, _, term := n.store.Log.Leader()
-	r, _ := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
-	v := r.GetStatus()
-	for _, node := range v.GetNodes() {
-		if node.Id == v.Leader && v.Term == term {
-			return node.Applied
-		}
-	}
-	return 0
 }
 
 // backupSpace returns the space that a backup may occupy in the state file, in bytes.

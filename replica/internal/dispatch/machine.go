@@ -21,17 +21,18 @@ func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
 	if kinds.Hosted(h.Has) || h.Level == 0 && token == "" {
 		return nil
 	}
-	if level := d.store.Level(); level < scheduler.WorkerMachines {
-		return status.Errorf(codes.PermissionDenied, "only nodes can run cells below feature level %d, and the farm has level %d", scheduler.WorkerMachines, level)
-	}
-	if h.Level < scheduler.WorkerMachines || h.Level > maxWorkerLevel {
+	if h.Level == 0 || h.Level > maxWorkerLevel {
 		return status.Errorf(codes.PermissionDenied, `a worker for cells must support a feature level from %d to %d, but this one states %d: start it with "farm worker"`,
-			scheduler.WorkerMachines, maxWorkerLevel, h.Level)
+			scheduler.FloorLevel, maxWorkerLevel, h.Level)
+	}
+	if h.Level < scheduler.FloorLevel { // each release has the number of its level
+		return status.Errorf(codes.PermissionDenied, "worker %s runs release 0.%d, but this farm needs 0.%d or later: upgrade farm on that machine",
+			h.Worker, h.Level, scheduler.FloorLevel)
 	}
 	if slices.ContainsFunc(d.store.Log.Servers(), func(s logtypes.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
 		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", h.Worker)
 	}
-	for level := uint64(scheduler.WorkerMachines); level <= h.Level; level++ {
+	for level := uint64(scheduler.WorkerMachines); level <= h.Level; level++ { // stored tasks can need each of them
 		h.Has = append(h.Has, kinds.LevelCapability(level))
 	}
 	slices.Sort(h.Has)

@@ -77,7 +77,7 @@ func (n *Members) checkCalendar(ctx context.Context) {
 		list = append(list, d)
 	}
 	correction := logtime.Correction(list)
-	if correction != 0 && n.store.Level() >= scheduler.Calendar {
+	if correction != 0 {
 		c := &scheduler.SetShift{Shift: n.store.Clock.Shift() + correction}
 		if err := n.store.Commit(ctx, c); err != nil {
 			n.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
@@ -106,15 +106,12 @@ func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 		wg.Go(func() {
 			before := n.store.Clock.CalendarTime()
 			i, err := n.peers.Ask(ctx, peers.Member(s), &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
-			if err == nil {
-				n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
-				n.memories.set(s.ID, i.Memory)
-			} else {
+			if err != nil {
 				n.disks.forget(s.ID)
-			}
-			if err != nil || i.Clock == 0 { // older versions do not send their clock
 				return
 			}
+			n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
+			n.memories.set(s.ID, i.Memory)
 			mu.Lock()
 			defer mu.Unlock()
 			ahead[s.ID] = logtime.Difference(i.Clock, before, n.store.Clock.CalendarTime())

@@ -56,9 +56,6 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 // CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer
 // a majority, and accept it again when they are. Before it refuses work, the received files of loops give way.
 func (n *Members) CheckDisks(ctx context.Context) {
-	if n.store.Level() < scheduler.FullDisks {
-		return
-	}
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
 	n.disks.set(n.store.ID, n.folder.ReadDisk(n.store.FSM, n.log))

@@ -71,6 +71,9 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 		return n.bootstrap([]consensus.Server{me})
 	}
 	found := n.peers.Probe(ctx, n.cfg.Join)
+	if err := refuseOlder(found); err != nil {
+		return false, err
+	}
 	if err := n.guard.Enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
 		return false, err
 	}
@@ -85,7 +88,11 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 			if err := n.guard.FetchTrust(ctx, p); err != nil {
 				return false, err
 			}
-			return n.askToJoin(ctx, n.peers.Locate(ctx, p), me)
+			member := n.peers.Locate(ctx, p)
+			if err := n.refuseOlderFarm(ctx, member); err != nil {
+				return false, err
+			}
+			return n.askToJoin(ctx, member, me)
 		default:
 			s := consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)}
 			if !slices.Contains(servers, s) { // two names can lead to one node

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
 	"farm/scheduler"
@@ -22,12 +21,12 @@ const (
 	levelWait = time.Second
 )
 
-// followLevel raises the feature level as soon as every member supports a higher one, while
-// this node leads.
+// followLevel raises the feature level above the floor as soon as every member supports a higher
+// one, while this node leads.
 func (n *Members) followLevel(ctx context.Context) {
 	for n.store.Level() < n.cfg.Level {
 		pause := levelEvery
-		if n.store.Leads() && n.store.Cluster() != "" {
+		if n.store.Leads() {
 			n.RaiseLevel(ctx)
 			pause = levelRetryPause
 		}
@@ -61,6 +60,10 @@ func (n *Members) RaiseLevel(ctx context.Context) {
 		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
 		return
 	}
+	n.logRise(level)
+}
+
+func (n *Members) logRise(level uint64) {
 	n.log.Info("feature level raised: older builds of farm cannot run nodes of this farm", "feature_level", level)
 }
 
@@ -75,7 +78,7 @@ func (n *Members) commonLevel(ctx context.Context) uint64 {
 			continue
 		}
 		wg.Go(func() {
-			level := n.levelOf(ctx, s)
+			level := n.MemberInfo(ctx, s).GetLevel()
 			mu.Lock()
 			defer mu.Unlock()
 			common = min(common, level)
@@ -84,16 +87,3 @@ func (n *Members) commonLevel(ctx context.Context) uint64 {
 	wg.Wait()
 	return common
 }
-
-// levelOf returns the highest level that a member supports, or 0 if it does not answer.
-func (n *Members) levelOf(ctx context.Context, s consensus.Server) uint64 {
-	i := n.MemberInfo(ctx, s)
-	if i == nil {
-		return 0
-	}
-	return supportedLevel(i.Level)
-}
-
-// supportedLevel returns the highest level that a node supports. sent is the level in the
-// node's message. Builds without feature levels send 0.
-func supportedLevel(sent uint64) uint64 { return max(sent, scheduler.FirstLevel) }

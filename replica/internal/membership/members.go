@@ -75,8 +75,8 @@ type Config struct {
 	BeforeHandOver func(ctx context.Context, handOver func(context.Context) error) error
 }
 
-// New returns the membership of a node. CheckOutdated works at once, and the other methods
-// need the log of the store.
+// New returns the membership of a node. CheckOutdated and PrepareToLead work at once, and the
+// other methods need the log of the store.
 func New(cfg Config, st *raftstore.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, files *copies.Keeper, life *background.Group, log *slog.Logger) *Members {
 	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, copies: files, life: life, log: log, takeovers: takeovers{}}
 }
@@ -86,8 +86,8 @@ func (n *Members) Start() {
 	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkMachines, n.watchLeader)
 }
 
-// Enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
-// node must already serve calls.
+// Enter waits until this node is a member of a cluster that has had a leader, has reached the floor,
+// and knows its keys. The node must already serve calls.
 func (n *Members) Enter(ctx context.Context) error {
 	if err := n.joinOrFound(ctx); err != nil {
 		return err
@@ -96,6 +96,9 @@ func (n *Members) Enter(ctx context.Context) error {
 		return err
 	}
 	n.life.Run(n.keepContact, n.checkAdvertised)
+	if err := n.awaitFloor(ctx); err != nil {
+		return err
+	}
 	if err := n.awaitSecured(ctx); err != nil {
 		return err
 	}
@@ -124,8 +127,13 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
 	case n.store.Trust().Stage > scheduler.StageOpen && !n.store.Trust().HasNode(q.Id): // the farm was secured while the request waited
 		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
-	case supportedLevel(q.Level) < level:
-		return refuseMember(api.Code_CONFLICT, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes", q.Id, supportedLevel(q.Level), level)
+	case q.Level < level:
+		code := api.Code_CONFLICT
+		if q.Start != nil { // the member would take a conflict for an outdated folder, and advise its removal
+			code = api.Code_INVALID
+		}
+		return refuseMember(code, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes",
+			q.Id, max(q.Level, scheduler.FirstLevel), level)
 	}
 	servers := n.store.Raft.Servers()
 	if q.Start != nil && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == q.Id }) {

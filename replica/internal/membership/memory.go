@@ -46,9 +46,6 @@ func (m *memories) take() map[string]uint64 {
 
 // checkMemory lets the limit of the account follow the smallest member, because each member holds the whole state.
 func (n *Members) checkMemory(ctx context.Context) {
-	if n.store.Level() < scheduler.CountedMemory {
-		return
-	}
 	n.memories.set(n.store.ID, n.cfg.Memory())
 	var members []string
 	for _, s := range n.store.Raft.Servers() {

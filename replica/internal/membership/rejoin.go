@@ -267,6 +267,11 @@ func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 
 // askMembers asks a node for the list of members. The list contains only their addresses.
 func (n *Members) askMembers(ctx context.Context, to peers.Peer) []*api.NodeInfo {
+	return n.askStatus(ctx, to).GetNodes()
+}
+
+// askStatus asks a node for the status in its own state. It returns nil if the node does not answer.
+func (n *Members) askStatus(ctx context.Context, to peers.Peer) *api.Status {
 	c, err := n.peers.Conn(to)
 	if err != nil {
 		return nil
@@ -277,7 +282,7 @@ func (n *Members) askMembers(ctx context.Context, to peers.Peer) []*api.NodeInfo
 	if err != nil {
 		return nil
 	}
-	return r.GetStatus().GetNodes()
+	return r.GetStatus()
 }
 
 // checkJoin returns an error if Config.Join leads to another farm than the one in the data

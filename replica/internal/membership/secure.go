@@ -27,9 +27,6 @@ const securedEvery = 10 * time.Millisecond
 func (n *Members) awaitSecured(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.AwaitsTrust() {
-		if max(n.cfg.Level, n.store.Level()) < scheduler.Security && n.keys.Newcomer() {
-			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", errs.ErrConfig, scheduler.Security)
-		}
 		err := errNoLeader
 		if c := n.keys.Founding(); n.store.Leads() && c != nil { // the nodes have started with the same secret
 			err = n.LeaveOpenStage(ctx, c)
@@ -48,9 +45,6 @@ func (n *Members) awaitSecured(ctx context.Context) error {
 
 // LeaveOpenStage adds the keys of all members to a command and applies it, if the farm is open.
 func (n *Members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error {
-	if n.store.Level() < scheduler.Security {
-		n.RaiseLevel(ctx) // the last node may have been upgraded a moment ago
-	}
 	n.joining.Lock() // a node that joins meanwhile would have no key in the state
 	defer n.joining.Unlock()
 	if n.store.Trust().Stage > scheduler.StageOpen {
@@ -63,13 +57,10 @@ func (n *Members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 			return errs.Conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
 		case i == nil:
 			return errs.Conflict("node %s does not answer: start it or remove it first", s.ID)
-		case supportedLevel(i.Level) < scheduler.Security || len(i.Key) != len(scheduler.Fingerprint{}):
-			return errs.Conflict("node %s runs a version of farm without security, or with --hold-level: upgrade it first", s.ID)
+		case len(i.Key) != len(scheduler.Fingerprint{}):
+			return errs.Conflict("node %s states no key: upgrade it or remove it first", s.ID)
 		}
 		c.Members = append(c.Members, scheduler.Member{Node: s.ID, Instance: i.Instance, Key: scheduler.Fingerprint(i.Key)})
-	}
-	if n.store.Level() < scheduler.Security {
-		return errors.New("the feature level has not risen yet")
 	}
 	return n.store.Commit(ctx, c)
 }

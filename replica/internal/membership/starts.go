@@ -63,9 +63,8 @@ func (n *Members) CheckOutdated(ctx context.Context) error {
 	return nil
 }
 
-// recordStart records this start in the state. If there is no leader, or the feature level is
-// too low, it continues in the background. It returns ErrOutdated if the data folder is an
-// outdated copy.
+// recordStart records this start in the state. If there is no leader, it continues in the
+// background. It returns ErrOutdated if the data folder is an outdated copy.
 func (n *Members) recordStart(ctx context.Context) error {
 	done, err := n.tryRecordStart(ctx)
 	if done || errors.Is(err, ErrOutdated) {
@@ -93,9 +92,6 @@ func (n *Members) recordStart(ctx context.Context) error {
 // before it asks the leader. If the node dies in between, the next start finds this one in the
 // folder and records it first.
 func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
-	if n.store.Level() < scheduler.NodeStarts {
-		return false, nil
-	}
 	for again := true; again; {
 		again = n.folder.Starts.Pending != (scheduler.Start{})
 		if !again {
@@ -137,9 +133,6 @@ func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
 
 // recordMemberStart records the start of a member in the state. Only the leader calls it.
 func (n *Members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	if n.store.Level() < scheduler.NodeStarts {
-		return &api.JoinReply{Cluster: n.store.Cluster()}, nil
-	}
 	_, _, instance := consensus.SplitAddress(q.Address)
 	r, err := n.store.ProposeWait(ctx, &scheduler.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
 	switch {

@@ -10,7 +10,8 @@
 // was refused from a state that may be behind. Every call has an ID from its client, so it can be
 // forwarded or repeated without harm. relay.go passes on the bytes of workers that cannot reach the leader.
 // budget.go and requests.go limit what all streams together hold. readers.go, meter.go and frames.go do so for
-// the incoming messages of tokens that may only read.
+// the incoming messages of tokens that may only read. floor.go holds requests back while the state has too
+// low a feature level.
 //
 // ownworker.go serves the worker of this node, and ownpipe.go attaches it without a connection while the node leads.
 //

@@ -17,9 +17,9 @@ import (
 // MaxHeld is the number of calls that can wait for a leader.
 const MaxHeld = 32_768
 
-// forwarder keeps calls until there is a leader and forwards them to it. When the leader
-// changes, forwarder takes the unanswered calls back. No other code lets calls wait for a
-// leader.
+// forwarder keeps calls until there is a leader and the state has reached the floor. Then it
+// forwards them to the leader. When the leader changes, forwarder takes the unanswered calls back.
+// No other code lets calls wait for a leader.
 type forwarder struct {
 	n        *Router
 	mu       sync.Mutex
@@ -101,6 +101,8 @@ func (h *forwarder) unexpired(calls []*Call) []*Call {
 	for _, c := range calls {
 		switch {
 		case c.DropIfAbandoned():
+		case now.After(c.waitsUntil) && !h.n.store.ReachedFloor():
+			c.Fail(api.Code_UNAVAILABLE, "%s", h.n.explainLowLevel())
 		case now.After(c.waitsUntil):
 			c.Fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
 		case h.n.store.IsRemoved():
@@ -113,6 +115,10 @@ func (h *forwarder) unexpired(calls []*Call) []*Call {
 }
 
 func (h *forwarder) forward(ctx context.Context, calls []*Call) {
+	if !h.n.store.ReachedFloor() {
+		h.putBack(calls)
+		return
+	}
 	if h.n.store.Leads() {
 		h.n.Handle(calls)
 		return
@@ -184,7 +190,6 @@ func (h *forwarder) openLink(ctx context.Context, to peers.Peer) (*leaderLink, e
 // send forwards calls. Calls that cannot be sent return to the forwarder through receive.
 func (l *leaderLink) send(calls []*Call) {
 	batch := make([]*api.Call, 0, len(calls))
-	notices := l.h.n.store.Level() >= noticeLevel
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
@@ -195,7 +200,7 @@ func (l *leaderLink) send(calls []*Call) {
 		l.seq++
 		x := proto.CloneOf(c.Call)
 		x.Seq, x.Forwarded = l.seq, true
-		if notices && c.releaseCredit != nil {
+		if c.releaseCredit != nil {
 			x.Seq |= wantsNotice
 		}
 		c.keptBytes = 0
@@ -213,11 +218,6 @@ func (l *leaderLink) send(calls []*Call) {
 			return
 		}
 		batch = batch[n:]
-	}
-	if !notices {
-		for _, c := range calls {
-			c.ReleaseCredit()
-		}
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"farm/api"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
-	"farm/scheduler"
 )
 
 // Locator returns the service with which worker machines find the leader.
@@ -17,10 +16,9 @@ type locator struct {
 	store *store.Store
 }
 
-// Locate implements api.LocatorServer. It answers from this node's own knowledge. A worker machine ends
-// if the leader has too low a level, so a node with such a level claims to lead only after a barrier.
-func (n locator) Locate(ctx context.Context, _ *api.LocateRequest) (*api.Location, error) {
-	leads := n.store.Leads() && (n.store.Level() >= scheduler.WorkerMachines || n.store.Barrier(ctx) == nil)
+// Locate implements api.LocatorServer. It answers from this node's own knowledge.
+func (n locator) Locate(_ context.Context, _ *api.LocateRequest) (*api.Location, error) {
+	leads := n.store.Leads()
 	l := &api.Location{Cluster: n.store.Cluster(), Level: n.store.Level(), Leads: leads, Leader: n.store.LeaderAPI()}
 	if !leads && l.Leader == n.store.APIAddr { // a worker would conclude that it has reached another node
 		l.Leader = ""

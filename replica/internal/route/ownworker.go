@@ -14,7 +14,6 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/values"
-	"farm/scheduler"
 )
 
 // DialLeader opens a stream on which the node's own worker receives tasks.
@@ -25,7 +24,7 @@ func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
 	}
 	if leader.Address == n.store.APIAddr && n.store.Leads() {
 		ctx, _ := n.leaderStreams.add(ctx, leader.Address) // it ends together with the caller's context
-		return ownStream{n.attachInProcess(ctx), n}, nil
+		return n.attachInProcess(ctx), nil
 	}
 	conn, err := n.peers.Conn(leader)
 	if err != nil {
@@ -37,29 +36,11 @@ func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
 		cancel()
 		return nil, err
 	}
-	return ownStream{s, n}, nil // ctx ends together with the caller's context, so no call of cancel is needed
+	return s, nil // ctx ends together with the caller's context, so no call of cancel is needed
 }
 
-// OwnLevel returns the feature level for the node's own worker. That worker gets its tasks from the leader, so
-// they can prove a level that the state of this node has not reached yet.
-func (n *Router) OwnLevel() uint64 { return max(n.store.Level(), n.assignedLevel.Load()) }
-
-// ownStream is the stream of the node's own worker. It records the level that its tasks prove.
-type ownStream struct {
-	leaderstream.Stream
-	n *Router
-}
-
-// Recv implements leaderstream.Stream.
-func (s ownStream) Recv() (*api.ToWorker, error) {
-	m, err := s.Stream.Recv()
-	for _, i := range m.GetInstructions() {
-		if i.GetAssign().GetMayCheckpoint() {
-			s.n.assignedLevel.Store(scheduler.Checkpoints)
-		}
-	}
-	return m, err
-}
+// OwnLevel returns the feature level for the node's own worker.
+func (n *Router) OwnLevel() uint64 { return n.store.Level() }
 
 // OwnChunks returns the access of the node's own worker to the chunks of the farm.
 func (n *Router) OwnChunks() WorkerChunks { return WorkerChunks{n} }

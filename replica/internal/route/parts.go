@@ -13,10 +13,6 @@ import (
 	"farm/replica/internal/peers"
 )
 
-// stagingLevel is the feature level from which all nodes know staged files. An earlier node would acknowledge a message
-// without storing them.
-const stagingLevel = 6
-
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The answer
 // has no barrier, so it asks for an upload, but does not prove that the farm lacks a chunk.
 func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
@@ -36,7 +32,7 @@ func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 	}
 	needed, err := n.values.Offer(ctx, hashes)
 	answer := &api.PartsNeeded{Hashes: chunk.Hashes(needed), Error: toAPIError(err)}
-	if q.Local && n.store.Level() >= stagingLevel && n.copies.PrepareStaging() {
+	if q.Local && n.copies.PrepareStaging() {
 		answer.Node = n.store.ID
 	}
 	return answer, nil
@@ -98,11 +94,7 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 // leaderChunks returns a client for the chunks of the leader. It fails if another node has
 // already forwarded the request, so that no request travels in circles.
 func (n *Router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
-	return n.chunksOf(peers.Leader(n.store), forwarded)
-}
-
-// chunksOf is leaderChunks for a caller that already knows the leader.
-func (n *Router) chunksOf(leader peers.Peer, forwarded bool) (api.PartsClient, *api.Error) {
+	leader := peers.Leader(n.store)
 	notReadyToLead := leader.Address == n.store.APIAddr && !n.store.Leads()
 	if forwarded || leader.Address == "" || notReadyToLead {
 		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)

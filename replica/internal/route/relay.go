@@ -15,7 +15,6 @@ import (
 	"farm/internal/leaderstream/relay"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
 )
 
 // relayDialTimeout limits the wait for a connection to the leader. It allows for one lost packet.
@@ -66,12 +65,8 @@ func (r relayServer) destination(ctx context.Context) (peers.Peer, error) {
 	st := r.n.store
 	leader := peers.Leader(st)
 	addr := leader.Address
-	switch {
-	case addr == "" || addr == st.APIAddr || !slices.Contains(metadata.ValueFromIncomingContext(ctx, api.LeaderKey), addr):
+	if addr == "" || addr == st.APIAddr || !slices.Contains(metadata.ValueFromIncomingContext(ctx, api.LeaderKey), addr) {
 		return peers.Peer{}, status.Errorf(codes.Unavailable, "node %s does not follow the leader that the call names", st.ID)
-	case st.Level() < scheduler.ReturningWorkers: // the leader would take the end of this node for the death of the worker
-		return peers.Peer{}, status.Errorf(codes.FailedPrecondition, "nodes relay from feature level %d, but the farm has level %d: upgrade all nodes, and start them without --hold-level",
-			scheduler.ReturningWorkers, st.Level())
 	}
 	return leader, nil
 }

@@ -42,7 +42,6 @@ const (
 const (
 	wantsNotice = 1 << 62
 	isNotice    = 1 << 63
-	noticeLevel = scheduler.EndedUploads // feature level from which every leader sends notices
 )
 
 const noCreditForRequest = "the node is busy with the inputs of other requests; try again"

@@ -67,8 +67,7 @@ type Router struct {
 	budgets       budgets
 	forwarder     *forwarder
 	leaderStreams leaderStreams
-	clients       atomic.Int64  // see Clients
-	assignedLevel atomic.Uint64 // see OwnLevel
+	clients       atomic.Int64 // see Clients
 	// again is handleAgain. A direct call would make Handle recursive, and move its argument to the heap.
 	again func(*Call)
 }
@@ -97,6 +96,9 @@ func (n *Router) CheckUnary(ctx context.Context, q any, info *grpc.UnaryServerIn
 		return nil, err
 	}
 	defer leave()
+	if err := n.awaitFloor(ctx, info.FullMethod); err != nil {
+		return nil, err
+	}
 	switch q := q.(type) {
 	case *api.GetParts:
 		return n.handleGetParts(ctx, q, handle)
@@ -118,6 +120,9 @@ func (n *Router) CheckStream(srv any, s grpc.ServerStream, info *grpc.StreamServ
 		return err
 	}
 	defer leave()
+	if err := n.awaitFloor(s.Context(), info.FullMethod); err != nil {
+		return err
+	}
 	return handle(srv, s)
 }
 
@@ -243,8 +248,10 @@ func (n *Router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 func (n *Router) Handle(calls []*Call) {
 	var reads []*Call
 	leads, level := n.store.Leads(), n.store.Level()
+	if level < scheduler.FloorLevel {
+		calls = n.holdForFloor(calls)
+	}
 	n.beginDoubt(calls, leads, level)
-	outdated := leads && level < scheduler.Transactions
 	for _, c := range n.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
@@ -253,8 +260,6 @@ func (n *Router) Handle(calls []*Call) {
 			n.Forward(c)
 		case isRead(c.Call):
 			reads = append(reads, c)
-		case outdated && apiconv.Communicates(c.Call):
-			c.Fail(api.Code_CONFLICT, "%v", apiconv.ErrNoTransactions)
 		default:
 			n.local.Calls.Write(c)
 		}

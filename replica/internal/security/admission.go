@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
 	"farm/internal/base/sys/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
@@ -86,24 +85,9 @@ func (n *Guard) NewRefusalServer() *grpc.Server {
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: 100 * time.Millisecond}))
 }
 
-// refusedCalls is the number of calls that explainRefusal answers on a stream.
-const refusedCalls = 32
-
 func (n *Guard) explainRefusal(_ any, s grpc.ServerStream) error {
 	if n.CheckCluster(s.Context()) != nil { // the caller needs another address, and not a token
 		return status.Error(codes.FailedPrecondition, "this node belongs to another cluster")
 	}
-	refusal := PeerOf(s.Context()).Refusal
-	if method, _ := grpc.MethodFromServerStream(s); method == api.Farm_Do_FullMethodName && errors.Is(refusal, ErrNoToken) {
-		// After the error of a stream, clients of release 0.1 try again for half a minute. They
-		// show the error of a call at once, and they number their calls from 1.
-		m := &api.Replies{}
-		for seq := range uint64(refusedCalls) {
-			m.Replies = append(m.Replies, &api.Reply{Seq: seq + 1, Error: errs.API(api.Code_DENIED, "%s", errs.Reason(refusal))})
-		}
-		if err := s.SendMsg(m); err != nil {
-			return err
-		}
-	}
-	return refusal
+	return PeerOf(s.Context()).Refusal
 }

@@ -39,7 +39,7 @@ type Caller struct {
 // Refusals of connections. The code Unauthenticated is final.
 var (
 	ErrNoToken = status.Error(codes.Unauthenticated, `this farm is secured and needs a token: ask its admin for one ("farm token create"). `+
-		`Then run "farm login ADDRESS --token TOKEN" or set FARM_TOKEN; start a node with --token. A version of farm without "farm login" must be upgraded`)
+		`Then run "farm login ADDRESS --token TOKEN" or set FARM_TOKEN; start a node with --token`)
 	errUnknownKey = status.Error(codes.Unauthenticated, "the farm does not know this token: it was revoked, or has never existed")
 	errUndecided  = status.Error(codes.Unavailable, "this node cannot check the token, because it has no contact with a leader")
 	errFounding   = status.Error(codes.Unavailable, "this node is still starting, and waits for the other nodes")

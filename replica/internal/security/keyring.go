@@ -55,7 +55,23 @@ func OpenKeyring(dir, node string, token *credential.Token) (*Keyring, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &Keyring{dir: dir, node: node, secret: *secret, Key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
+	return newKeyring(dir, node, secret, trust, token)
+}
+
+// ReadKeyring is OpenKeyring without a write. If the folder has no key, the keyring is open.
+func ReadKeyring(dir, node string, token *credential.Token) (*Keyring, error) {
+	secret, trust, err := ReadKeys(dir)
+	if err != nil {
+		return nil, err
+	}
+	if secret == nil {
+		return EmptyKeyring(), nil
+	}
+	return newKeyring(dir, node, secret, trust, token)
+}
+
+func newKeyring(dir, node string, secret *credential.Secret, trust *scheduler.Trust, token *credential.Token) (k *Keyring, err error) {
+	k = &Keyring{dir: dir, node: node, secret: *secret, Key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
 	k.trust.Store(trust)
 	k.settled.Store(trust.Version)
 	if token != nil && token.Founds() {

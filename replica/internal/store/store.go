@@ -51,7 +51,7 @@ type Log interface {
 // of a task with the largest change, outcome and submissions.
 const MaxEntry = scheduler.MaxSubmitBytes + scheduler.MaxChangeBytes + scheduler.MaxOutcome + 128<<10
 
-// Leads reports whether this node leads.
+// Leads reports whether this node leads. The state of a leader has reached the floor.
 func (n *Store) Leads() bool { return n.reign.Load() != nil }
 
 // Deposed returns a channel that is closed as soon as this node does not lead.
@@ -100,6 +100,9 @@ func (n *Store) Level() (level uint64) {
 	n.FSM.View(func(s *scheduler.State) { level = s.Level })
 	return level
 }
+
+// ReachedFloor reports whether the state has a feature level at which a node serves.
+func (n *Store) ReachedFloor() bool { return n.Level() >= scheduler.FloorLevel }
 
 // Trust returns the Trust in the state.
 func (n *Store) Trust() *scheduler.Trust {

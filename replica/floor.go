@@ -1,0 +1,57 @@
+package replica
+
+import (
+	"context"
+	"errors"
+
+	"farm/fsm"
+	"farm/replica/consensus"
+	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
+	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
+	"farm/scheduler"
+)
+
+// HoldLevel makes the node keep the feature level of its farm from rising above level, as a node
+// of an older version does. It has no effect on a level that the farm has already reached. Validate
+// refuses a level below scheduler.FloorLevel.
+func (c *Config) HoldLevel(level uint64) {
+	c.level = min(max(level, scheduler.FirstLevel), scheduler.NewestLevel)
+}
+
+// refuseOlderNodes returns ErrJoin if the stored state is below the floor, and another node of the
+// farm runs a build that lacks the floor. It changes nothing in the data folder, so the earlier
+// release can start again there. It must run before the node listens, so that nodes which start
+// together do not wait for each other.
+//
+// It leaves a folder that it cannot read to openData, which explains the damage. It does not read the
+// log, so it can miss a member that has joined in the last seconds before a kill. Package membership
+// asks again before the level rises.
+func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
+	f, err := folder.OpenUsed(cfg.Data)
+	switch {
+	case errors.Is(err, folder.ErrDataInUse):
+		return err
+	case errors.Is(err, folder.ErrNoNode) && cfg.Token == nil:
+		return askForOlderNodes(ctx, security.EmptyKeyring(), cfg.ID, nil, cfg.Join)
+	case err != nil: // also for a new node of a secured farm, which gets answers only when it has enrolled its key
+		return nil //nolint:nilerr // see above
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	level, configuration, stateErr := fsm.Peek(cfg.Data)
+	if stateErr != nil || level >= scheduler.FloorLevel {
+		return nil //nolint:nilerr // see above
+	}
+	keys, err := security.ReadKeyring(cfg.Data, f.ID, cfg.Token)
+	if err != nil {
+		return err
+	}
+	return askForOlderNodes(ctx, keys, f.ID, consensus.ServersOf(configuration), cfg.Join)
+}
+
+func askForOlderNodes(ctx context.Context, keys *security.Keyring, self string, members []consensus.Server, join []string) error {
+	ask := peers.NewPool(func() string { return "" }, keys.Handshake) // the instances of the members identify the cluster
+	defer ask.Close()
+	return membership.RefuseOlder(ctx, ask, self, members, join)
+}

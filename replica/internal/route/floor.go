@@ -1,0 +1,65 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/replica/internal/background"
+	"farm/scheduler"
+)
+
+// A node whose state is below scheduler.FloorLevel serves no client and no worker, and forwards
+// nothing, because the leader may be below the floor too. A request waits for the floor as it waits
+// for a leader: up to HoldTime, after which its sender is told to try again. Package membership
+// explains how the state reaches the floor.
+
+// awaitFloor lets the request for a gRPC method wait until the node serves it.
+func (n *Router) awaitFloor(ctx context.Context, method string) error {
+	if !needsFloor(method) {
+		return nil
+	}
+	for end := time.Now().Add(HoldTime); !n.store.ReachedFloor(); {
+		if time.Now().After(end) || !background.Sleep(ctx, forwardRetryPause) {
+			return status.Error(codes.Unavailable, n.explainLowLevel())
+		}
+	}
+	return nil
+}
+
+// needsFloor reports whether a whole gRPC method waits for the floor. The calls of Farm.Do and
+// Farm.One wait one by one, see holdForFloor. The remaining methods serve nodes and probes, or
+// only name the leader.
+func needsFloor(method string) bool {
+	switch method {
+	case api.Farm_Watch_FullMethodName, api.Farm_Backup_FullMethodName, api.Workers_Attach_FullMethodName, api.Relay_Carry_FullMethodName,
+		api.Parts_Get_FullMethodName, api.Parts_Offer_FullMethodName, api.Parts_Put_FullMethodName:
+		return true
+	}
+	return false
+}
+
+// holdForFloor passes calls to the forwarder, which keeps them until the state has reached the
+// floor. It returns the questions for this node's own view, with which "farm status" explains a farm
+// without a leader, and with which nodes find each other. A client's regular question for the
+// members must wait, because the client would take the level in the answer for that of the farm.
+func (n *Router) holdForFloor(calls []*Call) []*Call {
+	var views []*Call
+	for _, c := range calls {
+		if q := c.GetStatus(); c.Stale && q != nil && !q.Members {
+			views = append(views, c)
+		} else {
+			n.Forward(c)
+		}
+	}
+	return views
+}
+
+func (n *Router) explainLowLevel() string {
+	return fmt.Sprintf("node %s waits for a leader, or has not caught up: its state has feature level %d, and needs %d",
+		n.store.ID, n.store.Level(), scheduler.FloorLevel)
+}
