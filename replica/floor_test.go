@@ -298,6 +298,14 @@ func TestNothingIsServedBelowTheFloor(t *testing.T) {
 			t.Error("the log does not explain the wait")
 		}
 
+		impatient, err := tasks.Options{NoToken: true, Timeout: 10 * time.Second}.Dial(ctx, c.cfg[0].Listen)
+		noError(t, err)
+		err = impatient.Namespace("b").Set(ctx, "x", 1)
+		if !errors.Is(err, tasks.ErrUnavailable) || !strings.Contains(err.Error(), "leader") {
+			t.Errorf("a client that gives up reports %v", err)
+		}
+		noError(t, impatient.Close())
+
 		early := make(chan error, 1)
 		go func() {
 			user, err := tasks.Options{NoToken: true}.Dial(ctx, c.cfg[0].Listen)

@@ -18,6 +18,10 @@ import (
 // for a leader: up to HoldTime, after which its sender is told to try again. Package membership
 // explains how the state reaches the floor.
 
+// membersHoldTime replaces HoldTime for a client's regular question for the members. After a longer
+// silence the client would take the node for hung, and leave before it has learned the reason.
+const membersHoldTime = time.Second
+
 // awaitFloor lets the request for a gRPC method wait until the node serves it.
 func (n *Router) awaitFloor(ctx context.Context, method string) error {
 	if !needsFloor(method) {
@@ -50,11 +54,15 @@ func needsFloor(method string) bool {
 func (n *Router) holdForFloor(calls []*Call) []*Call {
 	var views []*Call
 	for _, c := range calls {
-		if q := c.GetStatus(); c.Stale && q != nil && !q.Members {
+		q := c.GetStatus()
+		if c.Stale && q != nil && !q.Members {
 			views = append(views, c)
-		} else {
-			n.Forward(c)
+			continue
 		}
+		if c.Stale && q != nil {
+			c.waitsUntil = time.Now().Add(membersHoldTime)
+		}
+		n.Forward(c)
 	}
 	return views
 }
