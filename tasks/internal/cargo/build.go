@@ -3,7 +3,6 @@ package cargo
 import (
 	"context"
 	"io"
-	"iter"
 	"slices"
 	"sync"
 
@@ -75,22 +74,20 @@ func (s loadedSource) parameters(function string) (names []string) {
 	return names
 }
 
-func (s loadedSource) asReleased(ctx context.Context, p *Program) iter.Seq[*Program] {
-	return func(yield func(*Program) bool) {
-		for _, release := range gobuild.Releases() {
-			if p.forMethods && !gobuild.HasMethods(release) {
-				continue
-			}
-			built, err := s.BuildAs(ctx, release, p.Archs())
-			if err != nil { // the package can use functions that the release lacks
-				continue
-			}
-			earlier, err := s.program(ctx, built)
-			if err != nil || !s.stillGives(ctx, p) || !yield(earlier) {
-				return
-			}
-		}
+func (s loadedSource) asReleased(ctx context.Context, p *Program) *Program {
+	source, err := s.AsReleased(ctx)
+	if err != nil {
+		return nil
 	}
+	built, err := source.Build(ctx, p.Archs())
+	if err != nil { // the package can use functions that the release lacks
+		return nil
+	}
+	earlier, err := s.program(ctx, built)
+	if err != nil || !s.stillGives(ctx, p) {
+		return nil
+	}
+	return earlier
 }
 
 // stillGives reports whether the folder has not changed since it gave a program.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 
 	"farm/api"
 	"farm/internal/program/schema"
@@ -16,7 +15,6 @@ import (
 type Program struct {
 	executables []executable  // sorted by architecture
 	source      programSource // nil for the program of a schedule
-	forMethods  bool          // see ForMethods
 }
 
 // programSource answers questions about the package of a program. It is an interface, so that only the
@@ -30,8 +28,8 @@ type programSource interface {
 	origin(ctx context.Context, p *Program) Origin
 	annotate(ctx context.Context, p *Program, d *schema.Description) error
 	inputType(ctx context.Context, function string) *records.Type
-	// asReleased yields the programs that the releases of farm would build from the source of p.
-	asReleased(ctx context.Context, p *Program) iter.Seq[*Program]
+	// asReleased returns the program that the last release would build from the source of p, or nil.
+	asReleased(ctx context.Context, p *Program) *Program
 }
 
 // executable is a program for one architecture.
@@ -127,20 +125,15 @@ func (p *Program) FoldSource(ctx context.Context, call, function string) (string
 	return source, nil
 }
 
-// ForMethods returns the same program, for which OrReleased tries only the releases that have methods.
-func (p *Program) ForMethods() *Program {
-	return &Program{executables: p.executables, source: p.source, forMethods: true}
-}
-
 // OrReleased makes a request with the program, which can be nil. An executable contains code of the farm that has built it,
 // so the same source gives other bytes after an upgrade. If the request conflicts with existing work, OrReleased
-// therefore repeats it with the bytes that each release would have built.
+// therefore repeats it with the bytes that the last release would have built.
 func (p *Program) OrReleased(ctx context.Context, request func(*Program) error) error {
 	err := request(p)
 	if p == nil || p.source == nil || !errors.Is(err, conn.ErrConflict) {
 		return err
 	}
-	for earlier := range p.source.asReleased(ctx, p) {
+	if earlier := p.source.asReleased(ctx, p); earlier != nil {
 		if other := request(earlier); !errors.Is(other, conn.ErrConflict) {
 			return other
 		}

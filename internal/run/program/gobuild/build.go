@@ -28,32 +28,9 @@ func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, erro
 			return nil, err
 		}
 	}
-	return p.buildAll(ctx, archs, runtimeVersion{})
-}
-
-// Releases returns the names of the releases that can build programs, the newest first.
-func Releases() []string { return runtimesrc.Releases() }
-
-// BuildAs is like Build, but returns the bytes that one of Releases would build from the same source.
-func (p *Package) BuildAs(ctx context.Context, release string, archs []string) ([]Executable, error) {
-	files, err := runtimesrc.FilesOf(release, p.runtimePath)
-	if err != nil {
-		return nil, err
-	}
-	root, err := p.cache.gorootWith(p.tool, p.runtimePath, files)
-	if err != nil {
-		return nil, err
-	}
-	return p.buildAll(ctx, archs, runtimeVersion{release, root})
-}
-
-// runtimeVersion is the runtime of a release, with the GOROOT that has it. The zero value is that of this version.
-type runtimeVersion struct{ release, root string }
-
-func (p *Package) buildAll(ctx context.Context, archs []string, v runtimeVersion) ([]Executable, error) {
 	var list []Executable
 	for _, arch := range slices.Compact(slices.Sorted(slices.Values(archs))) {
-		e, err := p.build(ctx, arch, v)
+		e, err := p.build(ctx, arch, allTypes)
 		if err != nil {
 			for _, e := range list {
 				_ = e.File.Close()
@@ -65,12 +42,12 @@ func (p *Package) buildAll(ctx context.Context, archs []string, v runtimeVersion
 	return list, nil
 }
 
-func (p *Package) build(ctx context.Context, arch string, v runtimeVersion) (Executable, error) {
+func (p *Package) build(ctx context.Context, arch string, linked linkedTypes) (Executable, error) {
 	source, err := p.sourceFor(ctx, arch)
 	if err != nil {
 		return Executable{}, err
 	}
-	generated, mainDir, err := p.generate(ctx, source, arch, v.release)
+	generated, mainDir, err := p.generate(ctx, source, arch, linked)
 	if err != nil {
 		return Executable{}, err
 	}
@@ -79,10 +56,10 @@ func (p *Package) build(ctx context.Context, arch string, v runtimeVersion) (Exe
 		return Executable{}, err
 	}
 	defer os.RemoveAll(temp)
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q%s", p.dir, arch, p.tags, v.release))
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d %t", p.dir, arch, p.tags, linked, p.runtime == runtimesrc.Released))
 	e, out := Executable{Arch: arch}, filepath.Join(temp, "program")
 	e.File, e.Size, err = p.cache.update(p.cache.path(executablePrefix, key[:]), out, func() error {
-		_, err := p.run(ctx, invocation{verb: "build", arch: arch, root: v.root, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)})
+		_, err := p.run(ctx, invocation{verb: "build", arch: arch, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)})
 		if err == nil || ctx.Err() != nil {
 			return err
 		}

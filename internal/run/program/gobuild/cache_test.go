@@ -5,7 +5,10 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
 	"time"
+
+	"farm/internal/run/program/runtimesrc"
 )
 
 func TestCacheKeepsTheNewestEntries(t *testing.T) {
@@ -29,7 +32,7 @@ func TestCacheKeepsTheNewestEntries(t *testing.T) {
 
 func TestDamagedGOROOTIsRepaired(t *testing.T) {
 	c, tool := cache{dir: t.TempDir()}, &toolchain{GOROOT: tree{"VERSION": "", "src/fmt/a.go": ""}.write(t, t.TempDir())}
-	root, err := c.goroot(tool, runtimePath)
+	root, err := c.goroot(tool, runtimesrc.Current, runtimePath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +41,7 @@ func TestDamagedGOROOTIsRepaired(t *testing.T) {
 		t.Fatal(err)
 	}
 	tree{"farm.go": ""}.write(t, filepath.Dir(file))
-	if again, err := c.goroot(tool, runtimePath); err != nil || again != root || readTree(t, root)[file] == "" {
+	if again, err := c.goroot(tool, runtimesrc.Current, runtimePath); err != nil || again != root || readTree(t, root)[file] == "" {
 		t.Errorf("got %s and %v, want %s with its files", again, err, root)
 	}
 }

@@ -17,8 +17,8 @@ import (
 // generate returns the files that turn the package into a program, and the folder of its package main.
 //
 // The code is valid in every version of the language, and uses no predeclared name, which the package
-// could declare again. With the name of a release, it is exactly the code that this release has generated.
-func (p *Package) generate(ctx context.Context, s *Source, arch, release string) (files map[string][]byte, mainDir string, err error) {
+// could declare again. AsReleased needs exactly the code that the last release has generated.
+func (p *Package) generate(ctx context.Context, s *Source, arch string, linked linkedTypes) (files map[string][]byte, mainDir string, err error) {
 	farm := s.runtimeName()
 	code := fmt.Appendf(nil, "package %s\n\nimport %s %q\n\nvar _ = %[2]s.InternalServe\n\nfunc init() {\n", s.Name, farm, p.runtimePath)
 	for fn := range s.functions() {
@@ -26,23 +26,12 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 			code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[2]s)\n", farm, fn.Name.Name)
 		}
 	}
-	if HasMethods(release) {
-		code = s.appendMethods(code, farm, release)
-	}
-	if hasDeployments(release) && len(s.Methods()) > 0 {
+	code = s.appendMethods(code, farm, linked)
+	if len(s.Methods()) > 0 {
 		code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[1]s.InternalDescribe)\n", farm, schema.DescribeCall)
 	}
 	if s.onlyComputes() {
 		code = fmt.Appendf(code, "\t%s.InternalOnlyComputes()\n", farm)
-	}
-	if release == tempPathRelease {
-		own, err := p.ownFiles(ctx, arch, s)
-		if err != nil {
-			return nil, "", err
-		}
-		if keepsTempPath(own) {
-			code = fmt.Appendf(code, "\t%s.InternalKeepsTempPath()\n", farm)
-		}
 	}
 	files, mainDir = map[string][]byte{}, "."
 	switch {
@@ -60,10 +49,7 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 	if pattern := s.patternFor(name); pattern != "" {
 		return nil, "", fmt.Errorf("%s embeds %q, which would include the Go file that farm adds to the package: use a pattern that matches no Go files, such as *.txt or a folder", p.Dir, pattern)
 	}
-	if hasDeployments(release) {
-		err = p.addFilesForFields(ctx, s, arch, release, files)
-	}
-	return files, mainDir, err
+	return files, mainDir, p.addFilesForFields(ctx, s, arch, linked, files)
 }
 
 // runtimeName returns a name for the import of the runtime that the package does not use.

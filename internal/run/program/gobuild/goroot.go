@@ -33,14 +33,14 @@ func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := c.goroot(t, runtimePath)
+	root, err := c.goroot(t, runtimesrc.Current, runtimePath)
 	if err != nil {
 		return nil, err
 	}
 	// If a module has that package, a second one would be ambiguous. The command itself reports any other error.
 	const question = "{{if .Error}}clash{{end}}"
 	if out, _ := t.run(ctx, folderOf(args), rootEnv(root), "list", "-e", "-find", "-f", question, runtimePath); bytes.HasPrefix(out, []byte("clash")) {
-		if root, err = c.goroot(t, otherRuntimePath); err != nil {
+		if root, err = c.goroot(t, runtimesrc.Current, otherRuntimePath); err != nil {
 			return nil, err
 		}
 	}
@@ -73,17 +73,12 @@ type rootEntry struct {
 	content []byte // of a file
 }
 
-// goroot returns a GOROOT that has everything of the toolchain, and the runtime under an import path.
-func (c cache) goroot(t *toolchain, importPath string) (string, error) {
-	files, err := runtimesrc.Files(importPath)
+// goroot returns a GOROOT that has everything of the toolchain, and a runtime under an import path.
+func (c cache) goroot(t *toolchain, runtime runtimesrc.Archive, importPath string) (string, error) {
+	files, err := runtime.Files(importPath)
 	if err != nil {
 		return "", err
 	}
-	return c.gorootWith(t, importPath, files)
-}
-
-// gorootWith is like goroot for a runtime with these files.
-func (c cache) gorootWith(t *toolchain, importPath string, files map[string][]byte) (string, error) {
 	entries, err := rootEntries(t.GOROOT, importPath, files)
 	if err != nil {
 		return "", fmt.Errorf("read the installation of Go: %w", err)

@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/version"
 	"maps"
 	"os"
 	"path"
@@ -55,7 +56,7 @@ func clashesWithRuntime(l listed) bool {
 func (p *Package) findAfterClash(ctx context.Context) (list []listed, err error) {
 	usualRoot := p.root
 	p.runtimePath = otherRuntimePath
-	if p.root, err = p.cache.goroot(p.tool, p.runtimePath); err != nil {
+	if p.root, err = p.cache.goroot(p.tool, p.runtime, p.runtimePath); err != nil {
 		return nil, err
 	}
 	list, err = p.find(ctx, hostArch, ".", runtimePath, libraryPath)
@@ -75,12 +76,12 @@ func isLibrary(l listed) bool {
 	return err == nil
 }
 
-// isLaterRelease reports whether the library has the runtime of a release that this builder does not know.
+// isLaterRelease reports whether the last release of the library is later than that of this builder. The archives
+// of libraries up to 0.11 have the names of commits, which count as earlier than each number.
 func isLaterRelease(library listed) bool {
 	archives, _ := os.ReadDir(filepath.Join(library.Dir, "internal", "run", "program", "runtimesrc", "releases")) // a vendored module can lack them
 	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
-		release, isArchive := strings.CutSuffix(e.Name(), ".zip")
-		return isArchive && !slices.Contains(runtimesrc.Releases(), release)
+		return version.Compare("go"+strings.TrimSuffix(e.Name(), ".zip"), "go"+runtimesrc.LastRelease) > 0
 	})
 }
 
@@ -92,7 +93,7 @@ func (p *Package) replaceLibrary(l listed) error {
 	}
 	var own []rootEntry
 	if l.ImportPath != p.runtimePath {
-		source, err := forwardingSource(p.runtimePath)
+		source, err := forwardingSource(p.runtime, p.runtimePath)
 		if err != nil {
 			return err
 		}
@@ -143,8 +144,8 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 const forwardingFile = "farm.go"
 
 // forwardingSource returns a package farm that forwards to the runtime's functions and types.
-func forwardingSource(importPath string) ([]byte, error) {
-	files, err := runtimesrc.Files(importPath)
+func forwardingSource(runtime runtimesrc.Archive, importPath string) ([]byte, error) {
+	files, err := runtime.Files(importPath)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/run/program/runtimesrc"
 )
 
 // library returns a small version of farm's module. Its function Attempt differs from the runtime's Attempt, which returns 1.
@@ -125,7 +127,7 @@ func TestProgramInsideTheLibrarysModule(t *testing.T) {
 }
 
 func TestLibraryOfALaterRelease(t *testing.T) {
-	for release, isLater := range map[string]bool{"b9ecfdb": false, "fffffff": true} {
+	for release, isLater := range map[string]bool{"5f92a18": false, "0959399": false, "0.9": false, runtimesrc.LastRelease: false, "0.100": true, "1.0": true} {
 		dir := tree{"go.mod": goMod, "a.go": "package model\n\nimport \"farm\"\n\nvar _ = farm.NewName\n"}.write(t, t.TempDir())
 		files := library(runtimePath)
 		files["internal/run/program/runtimesrc/releases/"+release+".zip"] = ""
@@ -137,5 +139,31 @@ func TestLibraryOfALaterRelease(t *testing.T) {
 		if err == nil || strings.Contains(err.Error(), "upgrade the command") != isLater {
 			t.Errorf("with the release %s, the error is %v", release, err)
 		}
+	}
+}
+
+// Package farm of a renamed module is a part of the bytes, so it must have the names of the runtime in use.
+func TestLibraryForwardsToTheReleasedRuntime(t *testing.T) {
+	const path = "example.com/team/farm"
+	libraryPath = path
+	t.Cleanup(func() { libraryPath = module })
+	dir := modelOf(path).write(t, tree{"go.mod": goMod}.write(t, t.TempDir()))
+	requirements["workspace"](t, dir, path)
+	p, err := load(t, filepath.Join(dir, "model")).AsReleased(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := forwardingSource(runtimesrc.Released, runtimePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []byte
+	for name, replacement := range p.replaced {
+		if filepath.Base(name) == forwardingFile {
+			got, err = os.ReadFile(replacement)
+		}
+	}
+	if err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the library is %s: %v", got, err)
 	}
 }

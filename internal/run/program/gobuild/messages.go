@@ -75,8 +75,6 @@ func (c *messageChecker) visit(n ast.Node) {
 		switch name := c.callee(n); {
 		case name == "Send" && len(n.Args) >= 2:
 			c.checkCall(n, n.Args[1], n.Args[2:], false)
-		case name == "SendWith" && len(n.Args) >= 2:
-			c.checkCall(n, fieldIn(n.Args[0], "Call"), n.Args[2:], false)
 		case name == "Message.Send" && len(n.Args) >= 1:
 			c.checkCall(n, n.Args[0], n.Args[1:], false)
 			c.checkResult(n)
@@ -122,20 +120,6 @@ func (c *messageChecker) isFarmType(t types.Type, name string) bool {
 	return isNamed && named.Obj().Name() == name && named.Obj().Pkg().Path() == c.p.runtimePath
 }
 
-// fieldIn returns the value of a field in a struct literal, or nil.
-func fieldIn(x ast.Expr, name string) ast.Expr {
-	literal, isLiteral := x.(*ast.CompositeLit)
-	if !isLiteral {
-		return nil
-	}
-	for _, element := range literal.Elts {
-		if field, isKeyed := element.(*ast.KeyValueExpr); isKeyed && types.ExprString(field.Key) == name {
-			return field.Value
-		}
-	}
-	return nil
-}
-
 // target is the method of a message.
 type target struct {
 	name   string
@@ -143,7 +127,7 @@ type target struct {
 	isText bool
 }
 
-// targetOf finds the method that an expression names. The expression can be nil.
+// targetOf finds the method that an expression names.
 func (c *messageChecker) targetOf(x ast.Expr) (target, error) {
 	if v := c.info.Types[x].Value; v != nil && v.Kind() == constant.String {
 		return c.targetNamed(constant.StringVal(v))

@@ -46,7 +46,7 @@ func (o *Order) Run(n int, v any, list []any, name string) {
 
 	f.Send("a", "Order.Pay", n)                           // warning: is 1, but the method takes 2
 	f.Send("a", "Order.Pya")                              // warning: no method Order.Pya
-	f.SendWith(f.Task{Call: "Order.Sum"}, f.Needs{}, name) // warning: argument 1 has the type string
+	f.Send("a", "Order.Sum", name)                        // warning: argument 1 has the type string
 	m.Send("Order.Sum", []float64{1})                     // warning: has the type []float64
 
 	m.Send((*Order).Pay, 5)                           // error: is 1, but the method takes 2

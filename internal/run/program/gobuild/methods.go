@@ -11,14 +11,6 @@ import (
 	"strings"
 )
 
-// HasMethods reports whether the programs of a release can call methods. The empty name stands for this version.
-func HasMethods(release string) bool {
-	return !slices.Contains([]string{"0556f48", "c3fa948", "0959399"}, release)
-}
-
-// hasDeployments reports whether the programs of a release describe their types, and register the variables of their imports.
-func hasDeployments(release string) bool { return HasMethods(release) && release != "b9ecfdb" }
-
 // findMethods returns the sorted methods that tasks can call, such as Shard.Assign. It also returns the types that can be
 // in the interfaces of a receiver: structs, and types with methods. No such type is a constraint.
 func (s *Source) findMethods() (methods, types []string) {
@@ -60,7 +52,7 @@ func (d *decl) isGenericMethod() bool {
 }
 
 // appendMethods appends the statements that register the methods. farm is the local name of the runtime.
-func (s *Source) appendMethods(code []byte, farm, release string) []byte {
+func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []byte {
 	methods, types := s.findMethods()
 	if len(methods) == 0 {
 		return code
@@ -69,7 +61,7 @@ func (s *Source) appendMethods(code []byte, farm, release string) []byte {
 		receiver, method, _ := strings.Cut(name, ".")
 		code = fmt.Appendf(code, "\t%s.InternalRegisterMethod(%q, (*%s).%s)\n", farm, name, receiver, method)
 	}
-	if release == withoutSpareTypes {
+	if linked == usedTypes {
 		types = nil
 	}
 	for _, name := range types {
@@ -92,7 +84,7 @@ func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 
 // addFilesForFields adds the files that stored fields need to a package with methods, and to each package of the user's
 // modules that it imports, also indirectly.
-func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch, release string, files map[string][]byte) (err error) {
+func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch string, linked linkedTypes, files map[string][]byte) (err error) {
 	if len(s.Methods()) == 0 {
 		return nil
 	}
@@ -103,13 +95,29 @@ func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch, releas
 		}
 	}
 	p.addVariablesOfImports(imports, files)
-	if release == "95a6677" { // it has linked only the types of the package itself
-		return nil
-	}
-	if release == withoutSpareTypes {
+	if linked == usedTypes {
 		return nil
 	}
 	return p.addLinkedTypes(ctx, append(imports, s), files)
+}
+
+// ownImports returns the packages of the user's modules that a package imports, also indirectly.
+func (p *Package) ownImports(ctx context.Context, arch string, s *Source) (imports []*Source, err error) {
+	list, err := p.list(ctx, arch, nil, "-deps", ".")
+	if err != nil {
+		return nil, p.compileError(err)
+	}
+	for _, l := range list {
+		if l.Module == nil || !l.Module.Main || l.ImportPath == s.Path {
+			continue
+		}
+		imported, err := p.parse(l)
+		if err != nil {
+			return nil, err
+		}
+		imports = append(imports, imported)
+	}
+	return imports, nil
 }
 
 // addVariablesOfImports adds a file that registers the variables to each package, so that the runtime notices their

@@ -2,7 +2,6 @@ package gobuild
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"farm/internal/run/program/runtimesrc"
 )
 
 // implicitModule is the path of the module that a folder without go.mod gets.
@@ -41,6 +42,7 @@ type Package struct {
 	tags        []string
 	tool        *toolchain
 	cache       cache
+	runtime     runtimesrc.Archive
 	root        string            // GOROOT
 	runtimePath string            // import path of the runtime
 	replaced    map[string]string // the user's own overlay, and the files of the library; see replaceLibrary
@@ -94,7 +96,17 @@ const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,SFiles
 // Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
 // further errors. The errors of the go command are a *CompileError.
 func Load(ctx context.Context, dir string, o Options) (*Package, error) {
-	p := &Package{Dir: dir, tags: o.Tags, runtimePath: runtimePath, replaced: map[string]string{}, added: map[string][]byte{},
+	return loadWith(ctx, dir, o, runtimesrc.Current)
+}
+
+// AsReleased reads the folder again, and returns a package whose Build gives the bytes that the last release would
+// build from it. So the generated code and the flags of the go command must stay as that release had them.
+func (p *Package) AsReleased(ctx context.Context) (*Package, error) {
+	return loadWith(ctx, p.dir, Options{Tags: p.tags, Cache: p.cache.dir}, runtimesrc.Released)
+}
+
+func loadWith(ctx context.Context, dir string, o Options, archive runtimesrc.Archive) (*Package, error) {
+	p := &Package{Dir: dir, tags: o.Tags, runtime: archive, runtimePath: runtimePath, replaced: map[string]string{}, added: map[string][]byte{},
 		fset: token.NewFileSet(), imports: map[string]listed{}}
 	err := p.locate(ctx)
 	if err != nil {
@@ -103,7 +115,7 @@ func Load(ctx context.Context, dir string, o Options) (*Package, error) {
 	if p.cache, err = openCache(o.Cache, p.tool); err != nil {
 		return nil, err
 	}
-	if p.root, err = p.cache.goroot(p.tool, p.runtimePath); err != nil {
+	if p.root, err = p.cache.goroot(p.tool, p.runtime, p.runtimePath); err != nil {
 		return nil, err
 	}
 	if err := p.prepareOverlay(); err != nil {
@@ -191,7 +203,6 @@ func (p *Package) absolute(path string) string {
 type invocation struct {
 	verb      string
 	arch      string
-	root      string // replaces Package.root unless it is empty
 	env, args []string
 	generated map[string][]byte // further files of the overlay
 }
@@ -216,7 +227,7 @@ func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 		}
 		args = append(args, "-overlay="+overlay)
 	}
-	env := append(rootEnv(cmp.Or(in.root, p.root)), "GOOS=linux", "GOARCH="+in.arch, "CGO_ENABLED=0")
+	env := append(rootEnv(p.root), "GOOS=linux", "GOARCH="+in.arch, "CGO_ENABLED=0")
 	env = append(env, oldestProcessors...)
 	if p.moduleCache != "" {
 		env = append(env, "GOMODCACHE="+p.moduleCache)

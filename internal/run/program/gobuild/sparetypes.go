@@ -14,8 +14,13 @@ import (
 // them its code needs. The linker can: it keeps each type that the code may put into an interface.
 // So this file links the program once more without farm's lists, and looks which types remain.
 
-// withoutSpareTypes stands in place of a release for that second executable, which never runs.
-const withoutSpareTypes = "lean"
+// linkedTypes says which types of the user's modules an executable contains.
+type linkedTypes int
+
+const (
+	allTypes  linkedTypes = iota
+	usedTypes             // for that second executable, which never runs
+)
 
 // MarkSpareTypes sets schema.Type.Use for the types that the interfaces of a description can hold.
 // It builds nothing if there are none.
@@ -29,7 +34,7 @@ func (p *Package) MarkSpareTypes(ctx context.Context, arch string, d *schema.Des
 	if len(held) == 0 {
 		return nil
 	}
-	e, err := p.build(ctx, arch, runtimeVersion{release: withoutSpareTypes})
+	e, err := p.build(ctx, arch, usedTypes)
 	if err != nil {
 		return err
 	}

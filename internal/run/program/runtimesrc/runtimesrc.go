@@ -9,7 +9,7 @@ package runtimesrc
 import (
 	"archive/zip"
 	"bytes"
-	"embed"
+	_ "embed"
 	"io/fs"
 	"strings"
 )
@@ -20,35 +20,27 @@ const MinGo = "go1.26"
 // Placeholder stands for the import path of package farm in the archive.
 const Placeholder = "FARM_IMPORT_PATH"
 
-//go:embed source.zip
-var archive string
+// LastRelease is the release that Released is from.
+const LastRelease = "0.11"
 
-// released has the archive of each release, exactly as that release had it.
+// Archive is a version of the source, as a zip file.
+type Archive string
+
+// Current is the source of this version.
 //
-//go:embed releases/*.zip
-var released embed.FS
+//go:embed source.zip
+var Current Archive
 
-// Releases returns the names of the releases that can build programs, the newest first. The names are
-// commits instead of numbers, because released builders look for them in the folder releases.
-func Releases() []string {
-	return []string{"a0ee9f9", "baa8fd5", "5f92a18", "95a6677", "b9ecfdb", "0556f48", "c3fa948", "0959399"}
-}
+// Released is the source of the last release, exactly as that release had it. Builders read the name of the file in a
+// user's copy of this module, to tell whether that copy is newer than they are.
+//
+//go:embed releases/0.11.zip
+var Released Archive
 
 // Files returns the source for a package farm with the given import path. The keys are paths below its folder, with
 // slashes. The files import only each other and the standard library.
-func Files(importPath string) (map[string][]byte, error) { return unpack(archive, importPath) }
-
-// FilesOf is like Files for one of Releases.
-func FilesOf(release, importPath string) (map[string][]byte, error) {
-	b, err := released.ReadFile("releases/" + release + ".zip")
-	if err != nil {
-		return nil, err
-	}
-	return unpack(string(b), importPath)
-}
-
-func unpack(archive, importPath string) (map[string][]byte, error) {
-	r, err := zip.NewReader(strings.NewReader(archive), int64(len(archive)))
+func (a Archive) Files(importPath string) (map[string][]byte, error) {
+	r, err := zip.NewReader(strings.NewReader(string(a)), int64(len(a)))
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ func TestArchiveIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	have, err := runtimesrc.Files(runtimesrc.Placeholder)
+	have, err := runtimesrc.Current.Files(runtimesrc.Placeholder)
 	if err != nil || len(have) != len(want) {
 		t.Errorf("the archive has %d files instead of %d (%v): run go generate ./internal/run/program/runtimesrc", len(have), len(want), err)
 	}
