@@ -46,7 +46,6 @@ func TestCellsForCommands(t *testing.T) {
 	missing.Missing = []string{"#N/A"}
 	for _, c := range []example{
 		{text: ",a\n,1\nx,2\n", o: o, want: `{"column1":"","a":"1"} {"column1":"x","a":"2"}`},
-		{text: ",a\n,1\nx,2\n", o: ReaderOptions{Command: o.Command, AsStored: true}, want: `{"a":"1"} {"column1":"x","a":"2"}`, says: "a further argument"},
 		{text: "a,b\n,kg\nx,1\ny,2\n", o: o, want: `{"a":"","b":"kg"} {"a":"x","b":"1"} {"a":"y","b":"2"}`, says: "line 2 has words above numbers"},
 		{text: "a,b,\n1,2,\n", o: o, want: `{"a":"1","b":"2"}`},
 		{text: "a,b\n#N/A,1\n", o: o, want: `{"a":"#N/A","b":"1"}`, says: `--missing "#N/A"`},
@@ -187,10 +186,8 @@ func TestChangedTextsOfASourceAreReported(t *testing.T) {
 		{o: ReaderOptions{Sources: coded}, want: `{"zip":"00042"}`, says: `as the text "00042" that the sheet shows`},
 		{o: ReaderOptions{Sources: coded}, typ: "struct{Zip int}{}", want: `{"Zip":42}`},
 		{o: ReaderOptions{Sources: coded}, typ: "struct{Zip string}{}", want: `{"Zip":"00042"}`},
-		{o: ReaderOptions{Sources: coded, AsStored: true}, want: `{"zip":42}`},
 		{o: ReaderOptions{Sources: spaced}, want: `{"a":"x"}`, says: "spaces around the name"},
 		{o: ReaderOptions{Sources: spaced}, typ: "struct{A string}{}", want: `{"A":"x"}`},
-		{o: ReaderOptions{Sources: spaced, AsStored: true}, want: `{" a":"x"}`},
 	} {
 		c.name, c.text = "-", file
 		c.run(t)

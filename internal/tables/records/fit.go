@@ -127,12 +127,11 @@ func (t *Type) unfit(value []byte) ([]byte, *Type) {
 // fitter converts JSON records for the type of the function, and reports keys and values that do not reach it.
 type fitter struct {
 	scanner
-	r        *Reader
-	whole    *Type // of a record that is a list
-	typ      *Type // of other records
-	max      int
-	asStored bool // as in ReaderOptions
-	conv     converter
+	r     *Reader
+	whole *Type // of a record that is a list
+	typ   *Type // of other records
+	max   int
+	conv  converter
 
 	strict, namesMisfit bool   // as in ReaderOptions
 	hasPositions        bool   // Record.Line is the position of an input, from 0
@@ -145,8 +144,6 @@ type fitter struct {
 	heldErr error    // the error that follows them
 	record  Record   // the current one
 	path    []step   // to the current part of it
-
-	original json.RawMessage // see Reader.Original
 
 	known    map[*Field]*knownKeys // by the first field of a struct
 	similar  map[similarKey]keyUse
@@ -163,7 +160,7 @@ type fitter struct {
 
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
-		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, asStored: o.AsStored, conv: newConverter(o),
+		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, conv: newConverter(o),
 		strict: o.Strict, namesMisfit: o.NamesMisfit,
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
 		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, lacked: map[*Field]bool{},
@@ -216,7 +213,6 @@ func (f *fitter) next() (Record, error) {
 	if rec.JSON[0] == '[' || isNull(rec.JSON) {
 		t = f.whole
 	}
-	f.original = nil
 	if !f.begun || !f.fitsAsItIs(rec.JSON, t) {
 		rec.JSON = f.convert(rec.JSON, t)
 		f.noteKeys(rec, t)
@@ -248,15 +244,10 @@ func (f *fitter) subject() string {
 
 // convert returns the current record with its conversions.
 func (f *fitter) convert(record []byte, t *Type) []byte {
-	if f.asStored {
-		return record
+	if converted := f.fit(record, t); converted != nil {
+		return converted
 	}
-	converted := f.fit(record, t)
-	if converted == nil {
-		return record
-	}
-	f.original = t.appendRenamed(nil, record)
-	return converted
+	return record
 }
 
 // noteKeys reports a record of which no key fits, and a first record in which a key misses its field.

@@ -52,24 +52,21 @@ func Formats() []string {
 
 // ReaderOptions describe a file. With the zero value, everything is detected.
 type ReaderOptions struct {
-	Format     Format
-	Encoding   string    // such as "windows-1252"; empty: Unicode
-	Separator  rune      // character between the fields of a table
-	Decimal    rune      // decimal sign of the numbers in tables and text: '.' or ','
-	Dates      DateOrder // order of day and month in dates that end with the year; 0: each column shows its own
-	Header     int       // line of the column names; NoHeader: there is none
-	NoQuotes   bool      // quotation marks in tables are ordinary characters
-	Strict     bool      // a named column without a field in Type is an error
-	KeepAll    bool      // the record for a struct has all columns, with their own names; a note names any that it cannot have
-	Missing    []string  // cells that mean "no value", besides empty ones
-	Type       *Type     // the type of record that the caller needs; nil: any
-	JSONType   *Type     // the type of a record of a JSON file, if it is not Type
-	Command    Command   // nil unless the records become the arguments of a command
-	KeepSpaces bool      // the texts of a workbook or Parquet file keep the spaces around them
-	GoValues   bool      // the records become Go values even without a Type, so a number in them becomes a float64
-	// AsStored gives the records that release 0.3 gave, so that its jobs can continue. Texts keep their
-	// spaces, a command gets no empty cells of columns without a name, and the values of JSON are not converted. See also SourceOptions.AsStored.
-	AsStored    bool
+	Format      Format
+	Encoding    string    // such as "windows-1252"; empty: Unicode
+	Separator   rune      // character between the fields of a table
+	Decimal     rune      // decimal sign of the numbers in tables and text: '.' or ','
+	Dates       DateOrder // order of day and month in dates that end with the year; 0: each column shows its own
+	Header      int       // line of the column names; NoHeader: there is none
+	NoQuotes    bool      // quotation marks in tables are ordinary characters
+	Strict      bool      // a named column without a field in Type is an error
+	KeepAll     bool      // the record for a struct has all columns, with their own names; a note names any that it cannot have
+	Missing     []string  // cells that mean "no value", besides empty ones
+	Type        *Type     // the type of record that the caller needs; nil: any
+	JSONType    *Type     // the type of a record of a JSON file, if it is not Type
+	Command     Command   // nil unless the records become the arguments of a command
+	KeepSpaces  bool      // the texts of a workbook or Parquet file keep the spaces around them
+	GoValues    bool      // the records become Go values even without a Type, so a number in them becomes a float64
 	Arrays      Arrays
 	MaxRecord   int                   // maximum size of a record and of its JSON, in bytes
 	Survey      *Survey               // nil unless the type is inferred from these files
@@ -267,15 +264,6 @@ func (r *Reader) Next() (Record, error) {
 		r.survey.addRecord(rec.JSON, r.dates)
 	}
 	return rec, err
-}
-
-// Original returns the last record as ReaderOptions.AsStored gives it, if that is JSON which the reader has converted.
-// Otherwise it returns nil.
-func (r *Reader) Original() json.RawMessage {
-	if f, ok := r.parse.(*fitter); ok {
-		return f.original
-	}
-	return nil
 }
 
 // Layout describes the detected format in a few words.

@@ -70,7 +70,6 @@ type SourceOptions struct {
 	MaxRecord int    // largest size of a row, in bytes
 	Path      string // of the file
 	Need      Need   // a Source may return null for values that the work does not need
-	AsStored  bool   // the table has exactly the stored columns, and its times are in UTC
 }
 
 // OpenSource opens a file of the given size as a Source.
@@ -173,7 +172,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		r.closers = append(r.closers, f)
 		file = io.NewSectionReader(f, 0, size)
 	}
-	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord, r.name, o.need(), o.AsStored})
+	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord, r.name, o.need()})
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +181,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	if s, ok := source.(ChoosingSource); ok {
 		r.choice = s.Choice()
 	}
-	rows := &sourceRows{source: source, r: r, max: o.MaxRecord, keepSpaces: o.KeepSpaces || o.AsStored}
+	rows := &sourceRows{source: source, r: r, max: o.MaxRecord, keepSpaces: o.KeepSpaces}
 	rows.tell()
 	table := r.newTable(rows, o)
 	table.ragged = true

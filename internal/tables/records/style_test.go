@@ -83,5 +83,4 @@ func TestJSONHasTheConversionOfTables(t *testing.T) {
 	}
 	fileCase{"a.jsonl", `{"a":"NA","b":-999.0}`, "struct{A, B *int}", `{"a":null,"b":null}`, ""}.check(t, ReaderOptions{Missing: []string{"NA", "-999"}})
 	fileCase{"a.jsonl", `{"a":-999}`, "struct{A int}", `{"a":-999}`, "which int gets as it is"}.check(t, ReaderOptions{Missing: []string{"-999"}})
-	fileCase{"a.jsonl", `{"n": 3.0}`, "struct{N int}", `{"n": 3.0}`, ""}.check(t, ReaderOptions{AsStored: true})
 }

@@ -29,7 +29,6 @@ type tableReader struct {
 	conv     converter
 	command  Command // nil unless the records become its arguments
 	goValues bool    // as in ReaderOptions
-	asStored bool    // as in ReaderOptions
 
 	header    int  // line number of the header; 0: none
 	guessed   bool // the first row is the header only because that is usual
@@ -62,7 +61,7 @@ type column struct {
 }
 
 func (r *Reader) newTable(rows rowReader, o *ReaderOptions) *tableReader {
-	b := &tableReader{r: r, rows: rows, survey: r.survey, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), command: o.Command, goValues: o.GoValues, asStored: o.AsStored, noted: map[string]bool{}}
+	b := &tableReader{r: r, rows: rows, survey: r.survey, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), command: o.Command, goValues: o.GoValues, noted: map[string]bool{}}
 	b.conv.remark = b.noteOnce
 	return b
 }
@@ -153,7 +152,7 @@ func (b *tableReader) findSparse(rows []row) {
 		col := &b.columns[i]
 		hasValue := func(r row) bool { return i < len(r.cells) && r.cells[i].Text != "" }
 		isArgument := !col.unnamed || slices.ContainsFunc(rows, hasValue)
-		if b.command != nil && isArgument && !b.asStored {
+		if b.command != nil && isArgument {
 			return
 		}
 		col.sparse = col.unnamed
@@ -531,9 +530,6 @@ func (b *tableReader) arguments(r row) ([]byte, error) {
 // appendCell adds the JSON of cell i of a row to out.
 func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error) {
 	c, col := r.cells[i], &b.columns[i]
-	if b.asStored {
-		c.Shown = ""
-	}
 	b.noteCell(r.line, c, col)
 	if col.typ.Kind == Time && col.style.dates == 0 && b.conv.needsOrder(c.Text) {
 		b.lookAhead(i)

@@ -26,10 +26,8 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 		}
 		return
 	}
-	if !p.asStored {
-		frame.addRangeIndex(p, o.Need)
-		p.addPartitions(partitions, o.Need, frame)
-	}
+	frame.addRangeIndex(p, o.Need)
+	p.addPartitions(partitions, o.Need, frame)
 	// All columns together tell whether a record that farm wrote is null.
 	if p.plan == nil || !p.plan.Nulls {
 		p.dropColumns(o.Need, frame)
@@ -102,7 +100,7 @@ func (p *parquetFile) dropColumns(row records.Need, frame *pandasFrame) {
 		kept[name] = true
 	}
 	p.hasUnnamed = slices.ContainsFunc(p.fields, func(f *field) bool { return !kept[f.name] })
-	isChosen := row.ChoosesColumns(namesOf(p.fields)) || len(p.fields) == 1 || p.asStored
+	isChosen := row.ChoosesColumns(namesOf(p.fields)) || len(p.fields) == 1
 	p.fields = slices.DeleteFunc(p.fields, func(f *field) bool {
 		if isChosen || !frame.isRowNumber(f.name) {
 			return !kept[f.name]

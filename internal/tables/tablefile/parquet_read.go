@@ -26,7 +26,6 @@ type parquetFile struct {
 	rows      int64
 	notes     []string
 	rules     []string // see Rules
-	asStored  bool     // as in records.SourceOptions
 
 	hasUnnamed bool // the table lacks columns, because the command does not name them
 
@@ -91,7 +90,7 @@ func openParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ *parq
 	if err != nil {
 		return nil, damaged(err)
 	}
-	p := &parquetFile{file: f, checker: pageChecker{file: file, size: size}, maxRecord: o.MaxRecord, asStored: o.AsStored}
+	p := &parquetFile{file: f, checker: pageChecker{file: file, size: size}, maxRecord: o.MaxRecord}
 	elements := []format.SchemaElement(f.Metadata().Schema[1:])
 	for _, c := range f.Root().Columns() {
 		p.fields, p.names = append(p.fields, p.newField(c, &elements)), append(p.names, c.Name())

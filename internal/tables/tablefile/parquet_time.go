@@ -37,7 +37,7 @@ func intervalOf(v parquet.Value) (records.Cell, error) {
 // readInZone lets the timestamps of a field show the time of day in a zone. name is a text such as Asia/Tokyo or +05:30.
 func (p *parquetFile) readInZone(f *field, name string) {
 	stamp, isStamp := f.logical.(*format.TimestampType)
-	if name == "" || f.convert == nil || p.asStored {
+	if name == "" || f.convert == nil {
 		return
 	}
 	if !isStamp && f.column.Type().Kind() != parquet.Int96 {

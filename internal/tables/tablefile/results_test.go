@@ -207,7 +207,6 @@ func TestRulesOfAParquetFile(t *testing.T) {
 		{"t.parquet", "+01:00", commandWith(), `{"At":"1970-01-01T01:00:00+01:00"} [farm reads times in their zone "+01:00", and not in UTC]`},
 		{"y=1/t.parquet", "UTC", commandWith(), `{"At":"1970-01-01T00:00:00Z","y":1} [each row gets the further column "y" from the name of a folder]`},
 		{"y=1/t.parquet", "UTC", commandWith("At", "y"), `{"At":"1970-01-01T00:00:00Z","y":1} []`},
-		{"y=1/t.parquet", "+01:00", records.ReaderOptions{AsStored: true}, `{"At":"1970-01-01T00:00:00Z"} []`},
 	} {
 		c.o.MaxRecord, c.o.Sources = testMaxRecord, map[records.Format]records.OpenSource{records.Parquet: OpenParquet}
 		r, err := records.NewReader(bytes.NewReader(inZone(c.zone)), c.path, c.o)

@@ -61,7 +61,7 @@ func OpenXLSX(file io.ReaderAt, size int64, o records.SourceOptions) (records.So
 	if err != nil {
 		return nil, err
 	}
-	s := &sheet{styles: b.styles.cellStyles(), maxRecord: o.MaxRecord, asStored: o.AsStored, date1904: b.outline.Properties.Date1904, uncalculated: b.outline.Calculation.OnLoad}
+	s := &sheet{styles: b.styles.cellStyles(), maxRecord: o.MaxRecord, date1904: b.outline.Properties.Date1904, uncalculated: b.outline.Calculation.OnLoad}
 	part, err := b.choose(s, o.Sheet)
 	if err != nil {
 		return nil, err

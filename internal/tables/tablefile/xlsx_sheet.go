@@ -164,7 +164,6 @@ type sheet struct {
 	date1904     bool
 	uncalculated bool // the program that wrote the workbook has not calculated its formulas
 	maxRecord    int
-	asStored     bool // as in records.SourceOptions
 
 	xml    *partReader
 	number int       // of the latest row
@@ -408,11 +407,7 @@ func (s *sheet) numberOf(text string, style cellStyle) (records.Cell, error) {
 		return null, fmt.Errorf("%.40q is not a number", text)
 	}
 	as := style.display
-	earliest := float64(firstDay)
-	if s.asStored {
-		earliest = 0
-	}
-	isTooEarly := f < earliest && as != asDuration
+	isTooEarly := f < firstDay && as != asDuration
 	if as == asNumber || !(math.Abs(f) < lastDay+1) || isTooEarly {
 		if as != asNumber {
 			s.note("the sheet has a date outside the years 1 to 9999, and farm reads it as the stored number")

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/urfave/cli/v2"
 
@@ -31,8 +30,6 @@ type inputs struct {
 	attached attachments
 	named    bool // a flag names the inputs, so they do not come from standard input by default
 	once     bool // instead of any others, the job has the one input null
-
-	originals *sync.Map // see keepOriginals
 }
 
 // flags returns the flags that name the inputs.
