@@ -35,7 +35,7 @@ func (p workCounter) read(ctx context.Context, c *tasks.Client, view *tasks.View
 		}
 		return 0
 	}
-	values, _ := tasks.Pull[int](ctx, view.Stale(), p.variable)
+	values, _ := tasks.DeclareVar[int](p.variable).Pull(ctx, view.Stale())
 	for _, v := range values {
 		sum += v
 	}
@@ -155,7 +155,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 		}
 		view, err := f.client.Select(t.Context(), progress.namespaces)
 		noError(t, err)
-		if rounds, err := tasks.Pull[int](t.Context(), view, "rounds"); !slices.Equal(rounds, []int{100, 100, 100, 100}) {
+		if rounds, err := tasks.DeclareVar[int]("rounds").Pull(t.Context(), view); !slices.Equal(rounds, []int{100, 100, 100, 100}) {
 			t.Errorf("the shards have counted %v rounds: %v", rounds, err)
 		}
 	})

@@ -28,7 +28,7 @@ var errEmpty = errors.New("the note is empty")
 func (b *Box) Give(to string) string {
 	id := farm.Send(to, "Box.Take", b.Notes[0])
 	b.Notes[0].Words[0] = "changed after sending"
-	farm.SendWith(farm.Task{Namespace: farm.Namespace(), Call: "Box.Add", Delay: time.Hour, After: []string{id}}, farm.Needs{CPUs: 2}, 1, 2)
+	farm.To(farm.Namespace()).After(time.Hour).With(farm.Task{After: []string{id}}).Needing(farm.Needs{CPUs: 2}).Send("Box.Add", 1, 2)
 	farm.SubmitWithOptions(farm.Task{ID: "own", Namespace: to, Call: "Box.Take", Inputs: []string{`{"Words":["json"]}`}}, farm.Needs{}, farm.Options{FailAfterLosses: 1})
 	return id
 }
