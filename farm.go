@@ -40,7 +40,7 @@ func Send(namespace, function string, args ...any) string {
 
 // RemoveNamespace removes the namespace of the running method if that method succeeds. The waiting messages that the
 // namespace has sent to itself, such as its timers and replies, are cancelled. The other messages of the method leave as usual. A later
-// call begins with zero values. It needs feature level 7.
+// call begins with zero values.
 func RemoveNamespace() {
 	if r := host.TestRecording(); r != nil {
 		r.RemoveNamespace()

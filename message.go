@@ -38,7 +38,7 @@ func (m Message) At(start time.Time) Message {
 
 // Named makes a message to the sender's own namespace a named timer. It replaces the object's timer of that name, which
 // then never fires, even if it is due. CancelTimer and each removal of the namespace end it too. The name has the form of a
-// task's ID. Named timers need feature level 8.
+// task's ID.
 func (m Message) Named(name string) Message {
 	if name == "" {
 		panic("farm.Message.Named: the name is empty")
@@ -49,7 +49,7 @@ func (m Message) Named(name string) Message {
 
 // Reply makes the message a request. Its result or its returned error reaches a method of the sender exactly once. That method
 // takes a [Reply] and then the given arguments. A request that panics is parked, and its reply follows the repair. The removal
-// of the sender cancels the reply, but not the request. Replies need feature level 8.
+// of the sender cancels the reply, but not the request.
 func (m Message) Reply(method any, args ...any) Message {
 	m.reply = &host.Call{Method: method, Arguments: args}
 	return m
@@ -90,7 +90,7 @@ func (m Message) send(function string, method any, args []any) string {
 	letter := host.Letter{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
 	options.Namespace, options.Call = "", ""
-	if !reflect.ValueOf(options).IsZero() { // the workers of release 0.6 know no options
+	if !reflect.ValueOf(options).IsZero() { // only a message without options can be posted
 		letter.Options = options
 	}
 	id, err := host.CurrentSender(function).Send(letter)

@@ -110,9 +110,6 @@ func SubmitWith(t Task, n Needs) string { return submit("SubmitWith", t, n, Opti
 
 // SubmitWithOptions is Submit for a task with needs and further options.
 func SubmitWithOptions(t Task, n Needs, o Options) string {
-	if o != (Options{}) && host.IgnoresOptions() {
-		panic("farm.SubmitWithOptions: this worker runs an older version of farm, which does not know farm.Options: upgrade it")
-	}
 	return submit("SubmitWithOptions", t, n, o)
 }
 

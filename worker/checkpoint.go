@@ -5,10 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"farm/internal/nsimport"
-	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
-	"farm/worker/internal/outcome"
 )
 
 // While it runs a request, a child can save or load one checkpoint at a time. subprocess.Relay describes the frames.
@@ -64,13 +61,4 @@ func (c *checkpointCalls) dropReply() {
 func (c *checkpointCalls) putReply(body []byte) {
 	c.dropReply()
 	c.replies <- body
-}
-
-// checkCheckpoints returns a failure for code with checkpoints in a farm without them. Older nodes could not
-// load a namespace that keeps such code.
-func checkCheckpoints(a *attempts.Attempt) *outcome.Failure {
-	if a.Assign.MayCheckpoint || !nsimport.UsesCheckpoints(a.Work.GetSource()) && !nsimport.UsesCheckpoints(a.JobSpec.GetSource()) {
-		return nil
-	}
-	return &outcome.Failure{Kind: outcome.Invalid, Message: attempts.NoCheckpoints, Permanent: true}
 }

@@ -10,11 +10,6 @@ import (
 	"farm/api"
 )
 
-func withCheckpoints(i *api.Instruction) *api.Instruction {
-	i.GetAssign().MayCheckpoint = true
-	return i
-}
-
 // A cell that waits for the leader's reply still ends with its timeout, its cancellation and its revocation.
 func TestSavingWaitsForTheLeader(t *testing.T) {
 	l := start(t, func(s *Setup) { withRealChildren(s); s.Slots = 1 })
@@ -34,7 +29,7 @@ func TestSavingWaitsForTheLeader(t *testing.T) {
 	}
 	reply := func(r *api.CheckpointReply) { l.send(&api.Instruction{Do: &api.Instruction_Checkpoint{Checkpoint: r}}) }
 	saving := func(task string) *api.Instruction {
-		return withCheckpoints(l.inPrivate(task, `import ("farm"; "fmt"); if err := farm.SaveCheckpoint(1); err != nil { for fmt.Sprint(err) != "farm.SaveCheckpoint: no room" {} }; "done"`))
+		return l.inPrivate(task, `import ("farm"; "fmt"); if err := farm.SaveCheckpoint(1); err != nil { for fmt.Sprint(err) != "farm.SaveCheckpoint: no room" {} }; "done"`)
 	}
 
 	slow := saving("slow")

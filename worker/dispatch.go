@@ -24,7 +24,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	e.retireAbandoned()
 	e.retireIdleIfFull()
 	e.startSpares()
-	if e.startErr != nil && len(e.children)+e.starting == 0 && a.Assign.MayBlameWorker && !e.Closing() {
+	if e.startErr != nil && len(e.children)+e.starting == 0 && !e.Closing() {
 		return &childless{executor: e, err: e.startErr}
 	}
 	return nil
@@ -230,8 +230,7 @@ func putItem[V any](m map[string]V, key string, value V) map[string]V {
 func newRequest(a *runner.Attempt) *request {
 	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job, subtaskBase: a.Assign.SubtaskBase, runAt: a.Assign.RunAt}
 	req.place = a.Place()
-	req.mayRenumber = a.Assign.MayRenumber
-	req.omitsJSON = a.Assign.MayRenumber // then the farm has no worker from before exact values
+	req.omitsJSON = a.Assign.Namespace != "" || a.Shared != nil
 	req.receivers = a.Assign.Receivers
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name

@@ -47,7 +47,7 @@ func (c *child) newDraftRequest() *request {
 	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
 	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
 	if !suits || !e.mayKeep(c, a) {
-		return &request{kind: encodeDraft, namespace: a.Namespace.Name, mayRenumber: a.Assign.MayRenumber}
+		return &request{kind: encodeDraft, namespace: a.Namespace.Name}
 	}
 	req := newRequest(a)
 	req.mayKeep, req.mustCollect = true, e.Agent.MustCollect(a.Attempt)

@@ -174,7 +174,7 @@ func TestKillInAnOrdinaryRound(t *testing.T) {
 	for mayRepeat, want := range map[bool]api.Ending{false: api.Ending_FAILURE, true: api.Ending_DISTURBED} {
 		task := fmt.Sprint(mayRepeat)
 		in := s.inNamespace(task, 1, task, `import "farm"; farm.Progress(1, 1); for {}`, loadOf(0, 0))
-		in.GetAssign().Step, in.GetAssign().MayBlameWorker = &api.StepPlace{MayRepeat: mayRepeat}, true
+		in.GetAssign().Step = &api.StepPlace{MayRepeat: mayRepeat}
 		s.send(in)
 		s.awaitHeld(task) // it only waits for the progress
 		s.eachChild(func(c *child) {

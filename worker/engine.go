@@ -20,7 +20,6 @@ import (
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
 	"farm/internal/work/engines"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/namespace/live"
@@ -63,7 +62,7 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextLetter: h.nextLetter, mayBeginLetter: protocol.MayBeginLetter}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers, OmitsJSON: e.omitsJSON},
+		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, OmitsJSON: e.omitsJSON},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			e.usedCheckpoint.Store(true)
 			_, err := h.checkpoint(ctx, input, data)
@@ -97,11 +96,6 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	resp := e.answerAll(ctx, req)
 	resp.whole, resp.keeps = e.current.whole, e.namespace.HasDraft()
 	return resp
-}
-
-func (e *liveEngine) keepsNumbers() bool {
-	req := e.current.request
-	return req == nil || !req.mayRenumber
 }
 
 func (e *liveEngine) omitsJSON() bool {
@@ -253,8 +247,8 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		if req.defaultEngine != "" && engines.RunsCell(m) {
 			m.Work.DefaultEngine = req.defaultEngine
 		}
-		if req.omitsJSON && lacksJSON(m.Work) { // an earlier worker that joins later could not convert the argument
-			m.Needs = kinds.WithLevel(m.Needs, feature.ExactValues.Level())
+		if req.omitsJSON && lacksJSON(m.Work) {
+			m.Needs = kinds.WithLevel(m.Needs, subtask.ArgumentsLevel)
 		}
 		if i > 0 && slices.EqualFunc(x.Encoded, res.Submissions[i-1].Encoded, bytes.Equal) {
 			m.Work.Encoded = nil // see repeatsArguments

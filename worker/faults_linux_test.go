@@ -12,17 +12,17 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// blamable assigns a command as a leader with feature level 4 does.
-func (m commandMachine) blamable(task string, w *api.Work, grants ...string) {
-	m.send(assign(&api.Assign{Task: task, Attempt: 1, Kind: string(kinds.Command), Order: m.nextOrder(), Work: encode(w), Grants: grants, MayBlameWorker: true}))
+// assignWithGrants assigns a command with grants.
+func (m commandMachine) assignWithGrants(task string, w *api.Work, grants ...string) {
+	m.send(assign(&api.Assign{Task: task, Attempt: 1, Kind: string(kinds.Command), Order: m.nextOrder(), Work: encode(w), Grants: grants}))
 }
 
-// pauseBlamable is like blamable, for a script that keeps its files. It waits until the script pauses.
+// pauseBlamable is like assignWithGrants, for a script that keeps its files. It waits until the script pauses.
 func (m commandMachine) pauseBlamable(task, script string) {
 	m.t.Helper()
 	gate := m.gates + "/" + task
 	m.must(syscall.Mkfifo(gate, 0o600))
-	m.blamable(task, &api.Work{Argv: []string{"sh", "-c", prelude + script, gate}, KeepFiles: true})
+	m.assignWithGrants(task, &api.Work{Argv: []string{"sh", "-c", prelude + script, gate}, KeepFiles: true})
 	m.awaitText(task, "ready")
 }
 
@@ -62,12 +62,12 @@ func TestWorkerIsUnfitOnlyForCommandsThatCannotStart(t *testing.T) {
 		{[]string{"sh", "-c", `: >a; rm -rf "$PWD" "$TMPDIR" ../*; mv "$PWD" "$TMPDIR"; exit 3`}, api.Ending_FAILURE, "exit code 3"},
 	}
 	for i, c := range cases {
-		m.blamable(string(rune('a'+i)), &api.Work{Argv: c.argv})
+		m.assignWithGrants(string(rune('a'+i)), &api.Work{Argv: c.argv})
 	}
 	for i, c := range cases {
 		m.wantEnding(string(rune('a'+i)), c.ending, c.cause)
 	}
-	m.blamable("grant", &api.Work{Argv: []string{"true"}}, "grant:read:data")
+	m.assignWithGrants("grant", &api.Work{Argv: []string{"true"}}, "grant:read:data")
 	m.wantEnding("grant", api.Ending_UNFIT, "cannot start the command on worker w1: the task needs grant:read:data")
 
 	m.send(assign(&api.Assign{Task: "level 3", Attempt: 1, Kind: string(kinds.Command), Order: m.nextOrder(), Work: encode(&api.Work{Argv: cases[0].argv})}))
@@ -96,12 +96,12 @@ func TestCleanerSpoilsNoCommand(t *testing.T) {
 		m.must(c.clean())
 		m.open(c.task)
 		m.wantEnding(c.task, api.Ending_DISTURBED, "cannot finish the command: something on the machine has removed")
-		m.blamable("after-"+c.task, &api.Work{Argv: []string{"true"}})
+		m.assignWithGrants("after-"+c.task, &api.Work{Argv: []string{"true"}})
 		m.wantEnding("after-"+c.task, api.Ending_SUCCESS, "")
 	}
 
 	m.must(errors.Join(removeAll(), os.WriteFile(m.work, nil, 0o600)))
-	m.blamable("no folder", &api.Work{Argv: []string{"true"}})
+	m.assignWithGrants("no folder", &api.Work{Argv: []string{"true"}})
 	m.wantEnding("no folder", api.Ending_UNFIT, "not a directory")
 }
 
@@ -130,7 +130,6 @@ func TestCellWithoutAChildIsDisturbed(t *testing.T) {
 	l.onReport = settleReport
 	l.mu.Unlock()
 	in := l.inNamespace("n", 4, "a", "value 1", loadOf(9, 0))
-	in.GetAssign().MayBlameWorker = true
 	l.send(in)
 	if c := l.wantEnding("a", api.Ending_DISTURBED, "cannot start the cell: "); c.Epoch != 4 || c.Base != 9 {
 		t.Errorf("the leader would refuse %v", c)

@@ -30,7 +30,7 @@ func startNotebook(t *testing.T) *notebook {
 func (n *notebook) run(memory int64, source string) *api.Complete {
 	n.t.Helper()
 	c := n.ask(memoryOf(memory), source, func(a *api.Assign) {
-		a.Namespace, a.Epoch, a.Load, a.MayAttachArguments = n.name, 1, n.load, true
+		a.Namespace, a.Epoch, a.Load = n.name, 1, n.load
 	})
 	n.awaitStats("the answer", func(s Stats) bool { return s.Unsettled == 0 })
 	n.load = nil

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -10,7 +11,7 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/feature"
+	"farm/internal/run/subtask"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
@@ -48,13 +49,13 @@ func repeatsArguments(w *api.Work) bool {
 }
 
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit into a report.
-func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
-	return e.attachBeyond(in, subtasks, namespace.MaxSubmissionBytes)
+func (e *cellExecutor) attachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+	return e.attachBeyond(subtasks, namespace.MaxSubmissionBytes)
 }
 
 // Attach implements agent.Attacher.
-func (e *cellExecutor) Attach(in *api.Assign, subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
-	chunks, f := e.attachBeyond(in, subtasks, bytes)
+func (e *cellExecutor) Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
+	chunks, f := e.attachBeyond(subtasks, bytes)
 	if f != nil {
 		return nil, runner.TaskError{Failure: f}
 	}
@@ -62,7 +63,7 @@ func (e *cellExecutor) Attach(in *api.Assign, subtasks []*api.Submit, bytes int)
 }
 
 // attachBeyond is attachArguments for a report with room for so many bytes of subtasks.
-func (e *cellExecutor) attachBeyond(in *api.Assign, subtasks []*api.Submit, room int) (chunks []chunk.Chunk, f *outcome.Failure) {
+func (e *cellExecutor) attachBeyond(subtasks []*api.Submit, room int) (chunks []chunk.Chunk, f *outcome.Failure) {
 	size := 0
 	for _, s := range subtasks {
 		size += proto.Size(s)
@@ -75,8 +76,8 @@ func (e *cellExecutor) attachBeyond(in *api.Assign, subtasks []*api.Submit, room
 		if size <= room || argumentBytes(s) == 0 {
 			break
 		}
-		if !in.MayAttachArguments || e.cfg.Parts == nil {
-			return nil, outcome.FailureOf(outcome.Limit, feature.LargeMessages.Refusal(), true)
+		if e.cfg.Parts == nil {
+			return nil, outcome.FailureOf(outcome.Limit, errors.New("the messages are too large for a worker that cannot upload chunks"), true)
 		}
 		if err := headroom.Check(int64(argumentBytes(s))); err != nil {
 			return nil, runner.Blame(err)
@@ -90,7 +91,7 @@ func (e *cellExecutor) attachBeyond(in *api.Assign, subtasks []*api.Submit, room
 		size -= argumentBytes(s)
 		s.Work.Inputs, s.Work.Encoded = nil, nil
 		s.Attached = &api.Attachments{Input: transfer.EncodeManifest(&m)}
-		s.Needs = kinds.WithLevel(s.Needs, feature.LargeMessages.Level())
+		s.Needs = kinds.WithLevel(s.Needs, subtask.ArgumentsLevel)
 	}
 	return chunks, nil
 }

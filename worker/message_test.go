@@ -6,21 +6,19 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/work/feature"
+	"farm/internal/run/subtask"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 )
 
-func withMessages(c *Setup) { c.Command, c.Messages = nil, func() bool { return true } }
-
 func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
-	l := start(t, withMessages)
+	l := start(t, withRealChildren)
 	l.onReport = settleReport
-	need := kinds.LevelCapability(feature.ExactValues.Level())
+	need := kinds.LevelCapability(subtask.ArgumentsLevel)
 	for _, engine := range namespace.Engines() {
 		for i, c := range []struct {
-			argument, parameter string
-			allAreNew, hasJSON  bool
+			argument, parameter  string
+			inNamespace, hasJSON bool
 		}{
 			{"make([]float64, 100)", "[]float32", false, true},
 			{"make([]float64, 100)", "[]float32", true, false},
@@ -31,7 +29,9 @@ func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 			task := fmt.Sprint(engine, i)
 			source := `import ("farm"; "time"); type P struct{ X, Y float64 }; var _ time.Time; farm.Send("b", "F", ` + c.argument + ")"
 			in := withEngine(engine, l.inPrivate(task, source))
-			in.GetAssign().MayAttachArguments, in.GetAssign().MayRenumber = true, c.allAreNew
+			if c.inNamespace {
+				in = withEngine(engine, l.inNamespace(task+"s", 1, task, source, loadOf(0, 0)))
+			}
 			l.send(in)
 			report := l.report(task, 1)
 			if len(report.Submits) != 1 {

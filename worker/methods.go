@@ -63,6 +63,6 @@ func answerOfBind(v any) *response {
 }
 
 // AttachArguments implements program.Namespaces.
-func (m forMethods) AttachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
-	return m.cells.attachArguments(in, subtasks)
+func (m forMethods) AttachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+	return m.cells.attachArguments(subtasks)
 }

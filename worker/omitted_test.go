@@ -161,13 +161,8 @@ func TestStoringGetsFurtherMemory(t *testing.T) {
 	})
 	l.onReport = settleReport
 	const source = "x := make([]byte, 120<<20)"
-	in := l.inNamespace("s", 1, "new", source, loadOf(0, 0))
-	in.GetAssign().MayAttachArguments = true
-	l.send(in, l.inNamespace("t", 1, "old", source, loadOf(0, 0)))
-	if o := l.report("new", 1).Outcome; o.Error != nil {
+	l.send(l.inNamespace("s", 1, "t", source, loadOf(0, 0)))
+	if o := l.report("t", 1).Outcome; o.Error != nil {
 		t.Error(o.Error)
-	}
-	if o := l.report("old", 1).Outcome; !strings.Contains(o.Error.GetMessage(), "feature level 6") {
-		t.Errorf("in an older farm the error is %v", o.Error)
 	}
 }

@@ -99,7 +99,6 @@ type request struct {
 	large map[string]*attempts.LargeItem // further items of delta, which precede the frame
 
 	mayPatch    bool // the worker has the large items of the namespace, see patches.go
-	mayRenumber bool // as in api.Assign
 	omitsJSON   bool // as in changes.Storing
 	mayKeep     bool // the changes can stay in the engine, see draft.go
 	mustCollect bool // if they do, the child collects its garbage, see attempts.Tracker.MustCollect
@@ -213,7 +212,7 @@ func (req *request) append(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendString(g.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
-	b = wire.AppendBool(wire.AppendBool(b, req.mayRenumber), req.mayKeep)
+	b = wire.AppendBool(b, req.mayKeep)
 	b = wire.AppendBool(b, req.mustCollect)
 	b = wire.AppendBool(b, req.omitsJSON)
 	b = appendLetters(frame.AppendStrings(b, req.receivers), req.further, g)
@@ -246,7 +245,7 @@ func readRequest(body []byte) (*request, error) {
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
-	req.mayRenumber, req.mayKeep = r.Bool(), r.Bool()
+	req.mayKeep = r.Bool()
 	req.mustCollect = r.Bool()
 	req.omitsJSON = r.Bool()
 	req.receivers, req.further = frame.ReadStrings(r), readLetters(r)

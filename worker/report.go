@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -140,7 +138,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Repor
 	case f == nil:
 		f = e.fillSuccess(r, a, res.response)
 		if f == nil && !a.InSprint {
-			arguments, f = e.attachArguments(a.Assign, r.Submits)
+			arguments, f = e.attachArguments(r.Submits)
 		}
 		if f != nil {
 			r.Put, r.Delete, r.Submits = nil, nil, nil
@@ -178,7 +176,7 @@ func (e *cellExecutor) failureOf(a *runner.Attempt, res result) *outcome.Failure
 	case res.exceeded && res.interruption != subprocess.Stopped:
 		return outcome.OutOfMemory(memory)
 	case succeededInChild(res):
-		return cmp.Or(e.checkLevel(a.Attempt), e.checkVariableLevel(a.Assign, res.response))
+		return nil
 	case res.interruption == subprocess.Stopped:
 		return outcome.Stopped()
 	case res.interruption == subprocess.TimedOut:
@@ -191,27 +189,6 @@ func (e *cellExecutor) failureOf(a *runner.Attempt, res result) *outcome.Failure
 		return &outcome.Failure{Kind: outcome.Internal, Message: "the cell's process stopped the attempt without a request"}
 	}
 	return res.response.failure
-}
-
-// checkVariableLevel returns a failure for a variable that the workers of older nodes could not load. An operator who
-// has set Limits.ValueBytes has done so on those nodes too.
-func (e *cellExecutor) checkVariableLevel(a *api.Assign, resp *response) *outcome.Failure {
-	if a.MayAttachArguments || e.cfg.Limits.ValueBytes < namespace.DefaultMaxValue { // attached arguments have the same level
-		return nil
-	}
-	largest := 0
-	for _, d := range append(slices.Collect(maps.Values(resp.imported)), namespace.Delta(resp.delta)) {
-		for _, item := range d.Put {
-			largest = max(largest, len(item)-len(namespace.VariableHead(item)))
-		}
-	}
-	for _, item := range resp.patched {
-		largest = max(largest, item.Size()-len(namespace.VariableHead(item.Chunks()[0].Bytes)))
-	}
-	if largest > feature.EarlyVariableBytes {
-		return outcome.FailureOf(outcome.Limit, feature.LargeVariables.Refusal(), true)
-	}
-	return nil
 }
 
 // fillSuccess adds the results of a successful attempt to its report. It returns a failure
@@ -227,12 +204,7 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 	if f != nil {
 		return f
 	}
-	if slices.ContainsFunc(subtasks, func(s *api.Submit) bool { return s.Work.IsMessage }) && (e.cfg.Messages == nil || !e.cfg.Messages()) {
-		return &outcome.Failure{Kind: outcome.Invalid, Message: api.NoTransactions, Permanent: true}
-	}
-	if f := a.AddSubtasks(r, subtasks); f != nil {
-		return f
-	}
+	r.Submits = subtasks
 	n := 0
 	for k, v := range resp.delta.Put {
 		n += len(k) + len(v)

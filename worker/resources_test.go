@@ -38,7 +38,7 @@ func (l *leader) ask(r *api.Resources, source string, change ...func(*api.Assign
 	l.t.Helper()
 	i := l.inPrivate(fmt.Sprint("t", l.nextOrder()), source)
 	a := i.GetAssign()
-	a.Resources, a.MayCheckpoint = r, true
+	a.Resources = r
 	for _, f := range change {
 		f(a)
 	}
@@ -192,9 +192,6 @@ fmt.Sprint(farm.CPUs(), farm.Memory(), farm.Resource("gpu"), runtime.NumCPU(), r
 				t.Errorf("%s, %v: %s, %v; want %s", engine, c.ask, got, r.Outcome.Error, c.want)
 			}
 		}
-	}
-	if c := l.ask(nil, source, func(a *api.Assign) { a.MayCheckpoint = false }); c.Outcome.Error.GetMessage() != noResources {
-		t.Errorf("below the feature level: %v", c)
 	}
 }
 

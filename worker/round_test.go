@@ -14,9 +14,9 @@ func TestCellSeesItsPlace(t *testing.T) {
 	const look = `names, me := farm.Group(); text := fmt.Sprint(farm.Round(), names, me); names[0] = "spoiled"; text`
 	second := &api.StepPlace{Round: 2, Position: -1}
 	for i, c := range []struct {
-		place           *api.StepPlace
-		source, want    string
-		votes, oldLevel bool
+		place        *api.StepPlace
+		source, want string
+		votes        bool
 	}{
 		{place: &api.StepPlace{Round: 1, Position: 1, Group: []string{"a", "b"}}, source: look, want: "1 [a b] 1"},
 		{place: second, source: "farm.VoteToStop(); " + look, want: "2 [a b] -1", votes: true},
@@ -26,12 +26,10 @@ func TestCellSeesItsPlace(t *testing.T) {
 		{place: second, source: look, want: "2 [a b] -1"},
 		{place: second, source: `farm.VoteToStop(); panic("late")`, want: "late"},
 		{place: second, source: "farm.VoteToStop(); fmt.Sprint(farm.SaveCheckpoint(1))", want: "vote after the last checkpoint", votes: true},
-		{source: "func f() int { return farm.Round() }", oldLevel: true, want: "need feature level 9"},
 	} {
 		task := fmt.Sprint("t", i)
 		in := l.inPrivate(task, `import ("farm"; "fmt"); `+c.source)
-		a := in.GetAssign()
-		a.Step, a.KnowsSteps, a.MayCheckpoint = c.place, !c.oldLevel, true
+		in.GetAssign().Step = c.place
 		l.send(in)
 		r := l.report(task, 1)
 		if got := string(r.Outcome.Value) + r.Cause; !strings.Contains(got, c.want) || r.VotesToStop != c.votes {

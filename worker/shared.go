@@ -17,7 +17,6 @@ import (
 	"farm/internal/nsimport"
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
-	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -32,10 +31,6 @@ const headBytes = 16 << 10
 
 // maxSharedBytes is the greatest size of the large values that a transaction uses.
 const maxSharedBytes = 256 << 20
-
-// maxMisses is the number of answers without a chunk after which a value counts as replaced. One is
-// not enough, because a new leader of an earlier release can answer before it has applied the log.
-const maxMisses = 6
 
 // addShared adds the small items of a transaction to its request.
 func (req *request) addShared(shared *api.Shared) {
@@ -136,7 +131,7 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return e.cfg.Parts.Get(ctx, hashes, have)
 	}
-	for delay, misses := agent.TransferDelayMin, 0; ; {
+	for delay := agent.TransferDelayMin; ; {
 		if whole {
 			b, err = transfer.AssembleIfFits(*m, m.Size, get)
 		} else if err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) {
@@ -144,10 +139,7 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 		}); err == nil && b == nil {
 			err = chunk.ErrMismatch
 		}
-		if errors.Is(err, chunk.ErrMismatch) {
-			misses++
-		}
-		isFinal := err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || misses == maxMisses
+		isFinal := err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || errors.Is(err, chunk.ErrMismatch)
 		if isFinal || p.link.End() != subprocess.NotInterrupted || !agent.WaitAndDouble(ctx, &delay) {
 			return b, err
 		}
@@ -200,35 +192,4 @@ func addCondition(r *api.Complete, resp *response) {
 	}
 	c := resp.condition
 	r.Condition = &api.Condition{Guard: c.Guard, GuardIn: c.GuardIn[:min(len(c.GuardIn), outcome.MaxCause)], Channel: c.Channel, Closes: c.Closes, Room: c.Room, Sent: c.Sent}
-}
-
-// noResources is the message for an attempt that began below the level of resources, which is that of checkpoints.
-const noResources = "farm.CPUs, farm.Memory and farm.Resource need feature level 3, and this attempt began at a lower one: upgrade all nodes"
-
-// noOptions is the message for an attempt that began below the level of loss limits, which is that of faults of workers.
-const noOptions = "farm.Options and farm.SubmitWithOptions need feature level 4, and this attempt began at a lower one: upgrade all nodes"
-
-// checkLevel returns a failure for code that communicates, has checkpoints, reads its resources or its round, or uses farm.Options in a
-// farm without these features. Old nodes could not load a namespace that keeps such code, and a leader of their release does
-// not refuse it.
-func (e *cellExecutor) checkLevel(a *attempts.Attempt) *outcome.Failure {
-	if !a.Assign.MayBlameWorker && (nsimport.UsesOptions(a.Work.GetSource()) || nsimport.UsesOptions(a.JobSpec.GetSource())) {
-		return &outcome.Failure{Kind: outcome.Invalid, Message: noOptions, Permanent: true}
-	}
-	if !a.Assign.KnowsSteps && (nsimport.UsesRounds(a.Work.GetSource()) || nsimport.UsesRounds(a.JobSpec.GetSource())) {
-		return outcome.FailureOf(outcome.Invalid, feature.RoundsInCode.Refusal(), true)
-	}
-	if f := checkCheckpoints(a); f != nil {
-		return f
-	}
-	if !a.Assign.MayCheckpoint && (nsimport.UsesResources(a.Work.GetSource()) || nsimport.UsesResources(a.JobSpec.GetSource())) {
-		return &outcome.Failure{Kind: outcome.Invalid, Message: noResources, Permanent: true}
-	}
-	if e.cfg.Messages == nil || e.cfg.Messages() || a.Shared != nil {
-		return nil
-	}
-	if nsimport.Communicates(a.Work.GetSource()) || nsimport.Communicates(a.JobSpec.GetSource()) {
-		return &outcome.Failure{Kind: outcome.Invalid, Message: api.NoTransactions, Permanent: true}
-	}
-	return nil
 }

@@ -9,7 +9,7 @@ import (
 // A transaction waits out an election, but asks for a rerun if its value is gone.
 func TestLargeValueOfTransaction(t *testing.T) {
 	s := newMemoryParts()
-	s.failures = maxMisses
+	s.failures = 3
 	l := startLarge(t, s, nil)
 	run := func(task string, parts *memoryParts) *api.Complete {
 		i := l.inNamespace("", 0, task, "append y 1", nil)

@@ -9,7 +9,6 @@ import (
 	"farm/internal/leaderstream"
 	"farm/internal/run/agent"
 	"farm/internal/run/sandbox"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -33,6 +32,13 @@ type Worker struct {
 	ownCommands *sandbox.Commands // see command.Config; can be nil
 }
 
+// The worker of a node announces these levels, because tasks have needs such as level:6. If it runs programs or
+// commands, it also announces the levels of their bundles.
+const (
+	firstAnnouncedLevel = 6
+	lastAnnouncedLevel  = 10
+)
+
 // New checks the configuration and returns a worker that runs nothing before Run. If it allows programs
 // or commands, it holds a folder until Run returns. Errors wrap ErrConfig.
 func New(cfg Setup) (*Worker, error) {
@@ -52,12 +58,9 @@ func New(cfg Setup) (*Worker, error) {
 	c.Drafts = cfg.draftLimits()
 	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities())))
 	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
-		c.Has = kinds.WithLevel(c.Has, feature.Services.Level())
-		c.Has = kinds.WithLevel(c.Has, feature.LargeMessages.Level())
-		c.Has = kinds.WithLevel(c.Has, feature.Deployments.Level())
-		c.Has = kinds.WithLevel(c.Has, feature.Replies.Level())
-		c.Has = kinds.WithLevel(c.Has, feature.RecordedSteps.Level())
-		c.Has = kinds.WithLevel(c.Has, feature.StoreEvery.Level())
+		for level := uint64(firstAnnouncedLevel); level <= lastAnnouncedLevel; level++ {
+			c.Has = kinds.WithLevel(c.Has, level)
+		}
 	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
@@ -66,7 +69,7 @@ func New(cfg Setup) (*Worker, error) {
 		c.IsLast = func(a *api.Assign) bool { return a.Job == cfg.Allow.SlurmJob && a.Namespace == "" }
 	}
 	w := &Worker{agent: agent.New(c)}
-	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil, LargeResults: cfg.LargeResults}
+	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil}
 	shared := runner.Shared{Agent: w.agent, Worker: cfg.ID, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes), SlowSender: l.slowSender}
 	shared.OneAttempt = cfg.Allow.OneAttempt
 	w.cells = newCellExecutor(shared, cfg)

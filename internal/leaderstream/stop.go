@@ -9,8 +9,7 @@ import (
 	"farm/api"
 )
 
-// StopError returns the error with which the leader ends the stream of a worker that an operator has stopped. Workers of
-// earlier releases take it for a refusal, so they end too.
+// StopError returns the error with which the leader ends the stream of a worker that an operator has stopped.
 func StopError(worker string) error {
 	s := status.Newf(codes.PermissionDenied, "an operator has stopped worker %s", worker)
 	if detailed, err := s.WithDetails(&api.StopWorker{Worker: worker}); err == nil {

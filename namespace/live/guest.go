@@ -81,7 +81,6 @@ func (l *Loaded) compileGuests(r ns.Run, units ...*unit) error {
 		}
 		host := &Loaded{lim: l.lim, items: r.Imports[name], env: x.Env, engineCache: l.engineCache}
 		host.opt.Storing.Gauge = l.opt.Storing.Gauge
-		host.opt.Storing.KeepsNumbers = l.opt.Storing.KeepsNumbers
 		host.opt.Storing.Notes = l.opt.Storing.Notes.In(name)
 		u, err := host.unit(unitKey{env: x.Env.Hash()}, x.Env, members...)
 		if e, ok := errors.AsType[*ns.MissingImportsError](err); ok {

@@ -17,8 +17,8 @@ import (
 )
 
 // A message carries each argument as an encoded value, which the receiver converts to the type of its parameter. The
-// JSON of an argument travels too if methods write it, and for the workers of earlier releases if it is small. If the
-// messages of a task become large, they lose the JSON that their receivers can write themselves.
+// JSON of an argument travels too if methods write it. So does the JSON of a small argument, which the farm shows as the
+// input of the task. If the messages of a task become large, they lose the JSON that their receivers can write themselves.
 
 const (
 	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a need.
@@ -225,7 +225,7 @@ func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i in
 // needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to another type.
 func (t *tx) needsJSON(parameter value.Root, i int) bool {
 	encoded, sent := t.encodedInput(i), t.run.Inputs[i]
-	if len(encoded) == 0 { // from a worker of an earlier release
+	if len(encoded) == 0 { // a stored message of an earlier release can have only JSON
 		return true
 	}
 	byMethods := t.live.jsonMethodsOf(t.env) != nil && value.ReadsJSON(parameter.Value.Interface())

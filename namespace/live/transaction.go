@@ -315,9 +315,6 @@ func (t *tx) encodeChanges() error {
 	}
 	t.live.opt.Storing.Gauge.BeforeStoring()
 	t.inst.eng.Aliased()
-	if keeps := t.live.opt.Storing.KeepsNumbers; keeps != nil {
-		t.inst.tracker.KeepsNumbers = keeps()
-	}
 	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeUnit); err != nil {
 		return adviseOnSize(err)
 	}

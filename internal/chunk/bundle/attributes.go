@@ -9,7 +9,7 @@ import (
 // Attributes are the permissions of a file and its place in the order of the modification times. A bundle never has
 // the times themselves, so touching a file changes the bundle only if it changes that order.
 //
-// If any entry has attributes, the bundle has the second format, which release 0.3 cannot read.
+// If any entry has attributes, the bundle has the second format.
 type Attributes struct {
 	Mode fs.FileMode // permissions, which include reading for the owner; 0: the usual ones of the kind
 	Rank uint32      // number of different times in the bundle before that of the file
@@ -97,12 +97,3 @@ func (l *List) addAttributes() {
 
 // HasAttributes reports whether the bundle has the second format.
 func (l *List) HasAttributes() bool { return l.index.attributed }
-
-// WithoutAttributes returns the list that Scan would have returned.
-func (l *List) WithoutAttributes() (*List, error) {
-	plain := &List{files: slices.Clone(l.files), omitted: l.omitted}
-	for i := range plain.files {
-		plain.files[i].Attributes = Attributes{}
-	}
-	return plain.indexed()
-}

@@ -27,7 +27,7 @@ const (
 	MaxSize       = MaxBytes + MaxIndexBytes // the whole value
 )
 
-// Limits of a bundle that the farms and workers without feature.LargeFiles accept. A bundle with more content is large.
+// Limits of a small bundle, such as the files of a checkpoint. A task with a larger one has the need level:5.
 const (
 	MaxSmallBytes = 1 << 30
 	MaxSmallSize  = MaxSmallBytes + MaxIndexBytes

@@ -99,14 +99,10 @@ func (d *Dialer) leadsAt(ctx context.Context, addr string) bool {
 
 // warn logs why a node does not relay, unless the reason passes by itself, such as an election.
 func (d *Dialer) warn(via, leader string, err error) {
-	reason := status.Convert(err).Message()
-	switch status.Code(err) {
-	case codes.Unimplemented:
-		reason = "it runs an older version of farm: upgrade all nodes, or let the worker reach each of them"
-	case codes.FailedPrecondition, codes.ResourceExhausted:
-	default:
+	if code := status.Code(err); code != codes.FailedPrecondition && code != codes.ResourceExhausted {
 		return
 	}
+	reason := status.Convert(err).Message()
 	d.mu.Lock()
 	due := time.Since(d.warned) >= warnEvery
 	if due {

@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/work/feature"
 )
 
 // Times of the search for the leader.
@@ -31,8 +32,9 @@ const (
 	warnEvery = 10 * time.Second
 	// refreshEvery is the longest time between two questions to a leader for the members.
 	refreshEvery = time.Minute
-	// levelWait is the time that a farm has to reach Config.LeastLevel. A new farm needs a moment for that.
-	levelWait = 2 * time.Second
+	// levelWait is the time that a leader has to raise its farm to feature.Floor. A new farm begins at level 1, and a
+	// leader of the last release raises the level only after all members have answered.
+	levelWait = 10 * time.Second
 )
 
 var errNoAnswer = errors.New("no node answers")
@@ -97,6 +99,8 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 				s.follow(a.addr, a.location)
 				if a.location.Leader == "" {
 					reason = fmt.Errorf("%s knows no leader", a.addr)
+				} else if isBelowFloor(a.location) {
+					reason = fmt.Errorf("the farm still has feature level %d", a.location.Level)
 				} else if errors.Is(reason, errNoAnswer) {
 					reason = fmt.Errorf("%s names the leader %s, which does not answer", a.addr, a.location.Leader)
 				}
@@ -210,7 +214,7 @@ func (s *search) keepAsking(addr, cluster string) {
 		case a.err != nil:
 			s.dialer.Failed(addr)
 			hangUp() // gRPC would wait ever longer before it connects again
-		case at.Leads && at.Cluster != "" && at.Level >= s.cfg.LeastLevel:
+		case at.Leads && at.Cluster != "" && at.Level >= feature.Floor:
 			a.channel = channel
 		case !at.Leads && at.Leader == addr:
 			hangUp() // the leader's address is forwarded to another node, so the next connection needs a relay
@@ -242,6 +246,15 @@ func (s *search) locate(channel *credential.Channel, cluster string) (*api.Locat
 	return at, channel.Explain(err)
 }
 
+// isBelowFloor reports whether a node leads a farm whose feature level is too low for this worker.
+func isBelowFloor(at *api.Location) bool { return at.Leads && at.Level < feature.Floor }
+
+// olderFarm returns the refusal for a farm that is older than the last release.
+func olderFarm(evidence string) error {
+	return status.Errorf(codes.PermissionDenied, "%s, but this worker needs feature level %d: upgrade all nodes to release 0.%[2]d or later, "+
+		"and start them without --hold-level", evidence, feature.Floor)
+}
+
 // refusalIn returns an error if an answer makes the search pointless. Once the worker has found its farm, only
 // that farm can refuse it: another one may have taken the address of a node. But the search also ends if only another
 // farm has answered for some time.
@@ -255,16 +268,15 @@ func (s *search) refusalIn(a answer) error {
 	switch {
 	case s.successor.Err() != nil:
 		return status.Error(codes.PermissionDenied, s.successor.Err().Error())
-	case a.err == nil && a.location.Leads && a.location.Level < s.cfg.LeastLevel:
+	case a.err == nil && isBelowFloor(a.location):
 		if s.tooOld.IsZero() {
 			s.tooOld = time.Now()
 		}
 		if time.Since(s.tooOld) > levelWait {
-			return status.Errorf(codes.PermissionDenied, "worker machines need feature level %d, but the farm has level %d: upgrade all nodes, and start them without --hold-level",
-				s.cfg.LeastLevel, a.location.Level)
+			return olderFarm(fmt.Sprint("the farm has feature level ", a.location.Level))
 		}
 	case first && status.Code(a.err) == codes.Unimplemented:
-		return status.Errorf(codes.PermissionDenied, "worker machines need feature level %d, but the node at %s runs an older version of farm: upgrade all nodes", s.cfg.LeastLevel, a.addr)
+		return olderFarm("the node at " + a.addr + " runs an older version of farm")
 	case first && credential.Untrusted(a.err) && slices.Contains(s.cfg.Join, a.addr):
 		return status.Errorf(codes.Unauthenticated, "the token does not fit the farm at %s: %v", a.addr, a.err)
 	case status.Code(a.err) == codes.Unauthenticated && s.cfg.Token == nil:

@@ -33,7 +33,7 @@ type Config struct {
 	Join   []string          // API addresses of one or more nodes
 	Token  *credential.Token // nil for an open farm
 	Level  uint64            // highest feature level that the worker supports
-	// LeastLevel is the feature level that the farm must have.
+	// LeastLevel has no effect.
 	LeastLevel uint64
 	Log        *slog.Logger
 	// OnWelcome is called each time that a leader has accepted the worker. It can be nil.

@@ -5,16 +5,11 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )
-
-// missingTimeout limits the time for which a download asks for chunks that the farm says it lacks. A new
-// leader of an earlier release can say so until it has applied its log.
-const missingTimeout = 30 * time.Second
 
 // Download opens a value of the farm, such as an attachment. While the farm is unreachable, Read waits for
 // it until ctx ends. The caller must close the reader, and must not hold the lock.
@@ -27,7 +22,6 @@ func (g *Agent) getPatiently(ctx context.Context, hashes []chunk.Hash, have func
 	if g.cfg.Chunks == nil {
 		return errors.New("the worker cannot read chunks")
 	}
-	var missingFor time.Duration
 	for delay := TransferDelayMin; ; {
 		arrived := make(map[chunk.Hash]bool, len(hashes))
 		err := g.cfg.Chunks.Get(ctx, hashes, func(h chunk.Hash, b []byte) {
@@ -42,13 +36,10 @@ func (g *Agent) getPatiently(ctx context.Context, hashes []chunk.Hash, have func
 			return ctx.Err()
 		case transfer.IsLost(err):
 			return err
-		case err != nil:
-			g.cfg.Log.Warn("cannot fetch the files of a task; retrying", "error", err, "retry_in", delay)
-		case missingFor >= missingTimeout:
-			return nil // the reader names the missing chunk
-		default:
-			missingFor += delay
+		case err == nil: // the leader has confirmed that a chunk is missing, and the reader names it
+			return nil
 		}
+		g.cfg.Log.Warn("cannot fetch the files of a task; retrying", "error", err, "retry_in", delay)
 		if !WaitAndDouble(ctx, &delay) {
 			return ctx.Err()
 		}

@@ -109,7 +109,7 @@ func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for a := ns.WaitingFor(key, m); a != nil; a = ns.WaitingFor(key, m) {
-		if why := DescribeShortage(err); why != "" && a.Assign.MayBlameWorker {
+		if why := DescribeShortage(err); why != "" {
 			g.endUnstarted(a, api.Ending_UNFIT, "limit", advice.Join(why+" on worker "+g.cfg.ID, ShortageAdvice))
 		} else {
 			g.refuse(a, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, err))

@@ -12,7 +12,7 @@ import (
 // inStretch returns the assignment of the task of a stretch that follows so many others.
 func inStretch(task string, draft uint64, stores bool) *api.Instruction {
 	i := inNamespace(assign(task, "x"), draft+1)
-	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: draft, Stores: stores, SurvivesDrain: true}
+	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: draft, Stores: stores}
 	return i
 }
 
@@ -83,17 +83,6 @@ func TestDraftDoesNotProlongADrain(t *testing.T) {
 		s.say(inStretch("waiting", 1, false))
 		time.Sleep(time.Hour)
 		s.awaitReturns("waiting")
-		if err := soon(t, r.ended); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-func TestDrainAwaitsNoStoreAtALowerFeatureLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		part := inStretch("part", 0, false)
-		part.GetAssign().Step.SurvivesDrain = false
-		r, _ := drainAfter(t, part)
 		if err := soon(t, r.ended); err != nil {
 			t.Error(err)
 		}

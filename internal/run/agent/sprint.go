@@ -13,10 +13,10 @@ import (
 // for the messages that a sprint has not delivered, whichever executor has sent them.
 type Attacher interface {
 	// Attach is an attempts.AttachFunc. The agent does not hold the lock.
-	Attach(in *api.Assign, subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
+	Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
 }
 
-func refuseToAttach(*api.Assign, []*api.Submit, int) ([]chunk.Chunk, error) {
+func refuseToAttach([]*api.Submit, int) ([]chunk.Chunk, error) {
 	return nil, errors.New("this worker cannot attach arguments")
 }
 

@@ -17,7 +17,7 @@ type attaching struct {
 	proceed chan struct{}
 }
 
-func (e attaching) Attach(_ *api.Assign, subtasks []*api.Submit, _ int) ([]chunk.Chunk, error) {
+func (e attaching) Attach(subtasks []*api.Submit, _ int) ([]chunk.Chunk, error) {
 	e.events <- "attach"
 	<-e.proceed
 	subtasks[0].Work.Encoded = nil
@@ -27,7 +27,7 @@ func (e attaching) Attach(_ *api.Assign, subtasks []*api.Submit, _ int) ([]chunk
 func inSprint(task string, draft uint64, place *api.StepPlace) *api.Instruction {
 	i := inStretch(task, draft, false)
 	place.Round, place.Group = 1, []string{i.GetAssign().Namespace}
-	place.Stretch, place.Draft, place.SurvivesDrain = 7, draft, true
+	place.Stretch, place.Draft = 7, draft
 	i.GetAssign().Step = place
 	return i
 }

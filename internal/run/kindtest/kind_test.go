@@ -153,13 +153,13 @@ func TestTasksJobsAndSchedules(t *testing.T) {
 	_, err = f.SealJob(ctx, "job", 3)
 	f.must(err)
 	var results []string
-	for j, err := range f.JobResults(ctx, "job") {
+	for j, err := range f.JobHandle("job").Results(ctx) {
 		f.must(err)
 		results = append(results, string(j))
 	}
 	stop()
 	f.must(f.ResumeQueue(ctx, "default"))
-	job, err := f.WaitJob(ctx, "job")
+	job, err := f.JobHandle("job").Wait(ctx)
 	f.must(err)
 	fold, err := f.Wait(ctx, job.LastFold)
 	f.must(err)

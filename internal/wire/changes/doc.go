@@ -13,8 +13,6 @@ type Storing struct {
 	Gauge *gcpace.Gauge
 	// Notes gets the large variables that a run loads or encodes as a whole.
 	Notes Notes
-	// KeepsNumbers, if set, reports whether the present run must number all objects like a complete encoding.
-	KeepsNumbers func() bool
 	// OmitsJSON, if set, reports whether the receivers of the present run's messages can do without the JSON of arguments.
 	OmitsJSON func() bool
 }

@@ -25,7 +25,7 @@ const (
 	UntrackedMap   Cause = "map"        // any entry of a map in it could have changed
 	HiddenState    Cause = "hidden"     // many of its values can change although their memory stays the same
 	Untracked      Cause = "untracked"  // it can have no outline
-	EarlierRelease Cause = "release"    // its references have changed, and a worker of an earlier release can get it
+	EarlierRelease Cause = "release"    // only in stored results: its references have changed while the farm had workers of 0.6
 )
 
 // Whole records that a task has loaded or encoded all of a large variable.

@@ -48,7 +48,7 @@ func (a Attachments) With(p *Program) Attachments {
 		return a
 	}
 	files := a.Parcels[len(a.Message.GetProgram()):]
-	a.Message, a.Parcels = &api.Attachments{Shared: a.Message.GetShared(), PlainShared: a.Message.GetPlainShared(), Input: a.Message.GetInput()}, nil
+	a.Message, a.Parcels = &api.Attachments{Shared: a.Message.GetShared(), Input: a.Message.GetInput()}, nil
 	for _, e := range p.executables {
 		a.Message.Program = append(a.Message.Program, &api.Executable{Arch: e.arch, Content: e.Manifest})
 		a.Parcels = append(a.Parcels, e.Parcel)
@@ -58,9 +58,9 @@ func (a Attachments) With(p *Program) Attachments {
 }
 
 // Attachments lists and hashes the files of some work. It sends nothing.
-func (c *Carrier) Attachments(ctx context.Context, f Content) (a Attachments, err error) {
+func (f Content) Attachments(ctx context.Context) (a Attachments, err error) {
 	a.attributes = f.Attributes
-	shared, err := c.sharedParcel(ctx, f)
+	shared, err := f.sharedParcel(ctx)
 	if err != nil {
 		return a, err
 	}
@@ -79,7 +79,7 @@ func (c *Carrier) Attachments(ctx context.Context, f Content) (a Attachments, er
 }
 
 // sharedParcel returns the bundle of the shared files, or nil if there are none.
-func (c *Carrier) sharedParcel(ctx context.Context, f Content) (*Parcel, error) {
+func (f Content) sharedParcel(ctx context.Context) (*Parcel, error) {
 	const what = "the shared files"
 	if f.Stored != nil && len(f.Shared)+len(f.Files) == 0 {
 		return &Parcel{what: what, Size: int64(f.Stored.Size), Manifest: f.Stored}, nil
@@ -93,9 +93,6 @@ func (c *Carrier) sharedParcel(ctx context.Context, f Content) (*Parcel, error) 
 		return nil, err
 	}
 	if err := f.CheckGrants(p.List.Entries()); err != nil {
-		return nil, err
-	}
-	if err := c.CheckSize(ctx, p); err != nil {
 		return nil, err
 	}
 	return p, p.DescribeBundle(ctx)
@@ -183,7 +180,7 @@ func (f Content) Same(g Content) bool {
 // AddTo adds the attachments to the submission of a task.
 func (a Attachments) AddTo(msg *api.Submit) {
 	msg.Attached = a.Message
-	a.AskForAttributes(msg, a.Message.GetPlainShared() != nil)
+	a.AskForAttributes(msg)
 	AskForSize(msg, a.Parcels...)
 	if msg.Kind == string(kinds.Command) {
 		msg.Work.Argv = CommandLine(msg.Work.Argv, msg.Work.Argv[0])

@@ -11,7 +11,7 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// The content decides, because a worker of a lower level counts that, and not the size of the bundle.
+// The content decides, and not the size of the bundle.
 func TestLargeBundlesNeedTheirWorkers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a")
 	for size, want := range map[int64][]string{1 << 30: nil, 1<<30 + 1: {"level:5"}} {

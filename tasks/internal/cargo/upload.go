@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -51,8 +50,6 @@ type Carrier struct {
 
 	mu     sync.Mutex
 	counts Counts
-
-	hasAttributes atomic.Bool // see KeepsAttributes
 }
 
 // NewCarrier returns the carrier of the client with a unique ID.
@@ -129,7 +126,6 @@ type Parcel struct {
 	Manifest *api.Manifest // nil before the content was read
 
 	List   *bundle.List // content, if that is a bundle
-	Plain  *Parcel      // twin of an input's bundle, or nil
 	cached string       // file that keeps the manifest, or empty
 }
 

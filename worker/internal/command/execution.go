@@ -153,7 +153,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	}
 	if x.here == nil {
 		x.home = home
-		if err := a.WithSpace(x.ctx, x.cfg.Dir, folder, func() error { return showUserPackages(os.Getenv("HOME"), home, x.pythons) }); err != nil {
+		if err := x.cfg.Dir.WithSpace(x.ctx, folder, func() error { return showUserPackages(os.Getenv("HOME"), home, x.pythons) }); err != nil {
 			return none, a.CheckFolder(folder, err)
 		}
 	}

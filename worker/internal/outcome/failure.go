@@ -104,8 +104,8 @@ func SetEnding(r *api.Complete, f *Failure) {
 	}
 	r.Ending = endingOf(f)
 	r.Cause = text.Clip(text.Valid(f.Kind+": "+f.Text()), MaxCause)
-	if f.Kind == Wait || f.Kind == Incomplete { // only a leader that does not know these endings keeps the outcome
-		r.Outcome = &api.Outcome{Error: text.TaskError(Invalid, api.NoTransactions, nil)}
+	if f.Kind == Wait || f.Kind == Incomplete { // the task runs again, and the leader keeps no outcome
+		r.Outcome = &api.Outcome{}
 		return
 	}
 	r.Outcome.Error = text.TaskError(f.Kind, text.Clip(f.Text(), maxErrorLen), stackLines(f.Stack))

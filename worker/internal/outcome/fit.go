@@ -17,8 +17,8 @@ import (
 // are clearer.
 const (
 	MaxBytes = 480 << 10 // all parts of an outcome that are stored with the task; a larger result is stored in chunks
-	// maxResults applies to the results of a job's inputs if the cluster cannot store large
-	// results, and MaxLargeResults if it can. Both are below the scheduler's limits for the
+	// maxResults applies to the results of a job's inputs if the worker cannot upload
+	// chunks, and MaxLargeResults if it can. Both are below the scheduler's limits for the
 	// whole message.
 	maxResults      = 400 << 10
 	MaxLargeResults = 240 << 20
@@ -31,8 +31,6 @@ const (
 type Limits struct {
 	OutputBytes int  // of standard output that is kept with a task, and the same of standard error
 	Chunks      bool // the worker can upload chunks
-	// LargeResults reports whether the farm stores large results in chunks. Nil means false.
-	LargeResults func() bool
 }
 
 // KeptOutput returns the bytes of each stream that the worker must collect.
@@ -75,7 +73,7 @@ func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	shortened := shorten(&o.Stdout, &o.StdoutCut, limit)
 	shortened = shorten(&o.Stderr, &o.StderrCut, limit) || shortened
 	switch large := storedSize(o) > MaxBytes; {
-	case large && len(o.Value)+len(o.Results)+len(o.Encoded) > 0 && l.storesLargeResults():
+	case large && len(o.Value)+len(o.Results)+len(o.Encoded) > 0 && l.Chunks:
 		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, ResultType: o.ResultType, Missing: o.Missing}
 		if r.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
 			return nil, err
@@ -83,7 +81,6 @@ func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 		o.Value, o.Results, o.Encoded, o.ResultType, o.Missing = nil, nil, nil, "", nil
 	case large && len(o.Value) > 0:
 		o.ValueMissing = fmt.Sprintf("it has %d bytes of JSON, too many to store with a task; farm get prints a variable of any size", len(o.Value))
-		complete.Value, shortened = o.Value, true
 		o.Value, o.ValueShown = nil, clip(o.Value, maxShownBytes)
 	}
 	if shortened && l.Chunks {
@@ -112,11 +109,6 @@ func storedSize(o *api.Outcome) int {
 		n += proto.Size(f)
 	}
 	return n
-}
-
-// storesLargeResults reports whether the cluster stores large results.
-func (l Limits) storesLargeResults() bool {
-	return l.Chunks && l.LargeResults != nil && l.LargeResults()
 }
 
 // shorten cuts output after the last line that fits. It reports whether it removed

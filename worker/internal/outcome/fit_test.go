@@ -36,7 +36,7 @@ func TestStoredOutcome(t *testing.T) {
 			if !stores && x.o.Results != nil {
 				continue // such results are refused earlier
 			}
-			w := Limits{OutputBytes: 999, Chunks: true, LargeResults: func() bool { return stores }}
+			w := Limits{OutputBytes: 999, Chunks: stores}
 			r := &api.Complete{Outcome: proto.CloneOf(x.o)}
 			chunks, err := w.Fit(r)
 			if err != nil {
@@ -65,14 +65,17 @@ func TestStoredOutcome(t *testing.T) {
 			if len(o.Stdout) != x.out || o.StdoutCut != (x.out < len(x.o.Stdout)) || storedSize(o) > MaxBytes {
 				t.Errorf("%s: %d bytes of output, cut %v, %d bytes in all", name, len(o.Stdout), o.StdoutCut, storedSize(o))
 			}
-			if (o.Whole != nil) != (x.whole || x.result && !stores) || (r.LargeResult != nil) != (x.result && stores) || (o.ValueMissing != "") != (x.result && !stores) {
+			if (o.Whole != nil) != (x.whole && stores) || (r.LargeResult != nil) != (x.result && stores) || (o.ValueMissing != "") != (x.result && !stores) {
 				t.Errorf("%s: whole %v, large result %v, missing %q", name, o.Whole, r.LargeResult, o.ValueMissing)
+			}
+			if !stores {
+				continue
 			}
 			whole, result := read(o.Whole), read(r.LargeResult)
 			if !x.whole {
 				whole.Stdout = x.o.Stdout
 			}
-			value := bytes.Join([][]byte{whole.Value, result.Value}, nil)
+			value := result.Value
 			if !x.result {
 				value = o.Value
 			}

@@ -111,7 +111,7 @@ func (r *Results) addTo(o *api.Outcome) {
 // FillResults adds the results of a successful attempt to its outcome. It returns a failure if the farm cannot store them.
 func (l Limits) FillResults(o *api.Outcome, r *Results) *Failure {
 	r.addTo(o)
-	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !l.storesLargeResults() {
+	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !l.Chunks {
 		o.Value, o.Type, o.Results, o.Encoded, o.Missing = nil, "", nil, nil, nil
 		return TooManyResults(n, maxResults)
 	}
@@ -129,7 +129,7 @@ func (l Limits) FillPartial(o *api.Outcome, r *Results) {
 	for _, x := range o.Failed {
 		n += proto.Size(x.Error)
 	}
-	if n+leaderstream.OutcomeSize(o) > MaxBytes && (n > maxFailed || !l.storesLargeResults()) {
+	if n+leaderstream.OutcomeSize(o) > MaxBytes && (n > maxFailed || !l.Chunks) {
 		o.Results, o.Failed, o.Missing, o.Encoded, o.ResultType = nil, nil, nil, nil, ""
 	}
 }

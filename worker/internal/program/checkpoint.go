@@ -2,7 +2,6 @@ package program
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -25,11 +24,9 @@ func (f *checkpointFiles) setCurrent(input uint32) {
 	f.current[input] = true
 }
 
-var errNoCheckpointFiles = errors.New("a later attempt would lack the files that the program has written, because checkpoints with files need feature level 4: upgrade all nodes")
-
 // SaveCheckpoint implements subprocess.CheckpointStore. It adds the files that the call has written.
 func (c *exchange) SaveCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte) error {
-	written, err := c.collectForCheckpoint(ctx, a)
+	written, err := c.collectForCheckpoint(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,15 +45,9 @@ func (c *exchange) SaveCheckpoint(ctx context.Context, a *attempts.Attempt, inpu
 }
 
 // collectForCheckpoint returns a report that has only the files for a checkpoint.
-func (c *exchange) collectForCheckpoint(ctx context.Context, a *attempts.Attempt) (written attempts.Report, err error) {
+func (c *exchange) collectForCheckpoint(ctx context.Context) (written attempts.Report, err error) {
 	c.files.mu.Lock()
 	defer c.files.mu.Unlock()
-	if !a.Assign.MayCheckpointFiles {
-		if a.Work.KeepFiles && c.folder.HasCreated(ctx) {
-			return written, errNoCheckpointFiles
-		}
-		return written, nil
-	}
 	if err := c.folder.CheckSpace(); err != nil { // much code ignores the errors of its writes
 		return written, err
 	}

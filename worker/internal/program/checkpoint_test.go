@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
 	"farm/tasks"
 )
 
@@ -36,15 +35,6 @@ func TestCheckpointsIncludeFiles(t *testing.T) {
 	}
 	// Each input has its own files, also if the task does not keep them.
 	if got := u.texts(tasks.Task{Call: "Render", Inputs: encode(3, 1, 4), Retries: 2, Backoff: -1}); !slices.Equal(got, []string{"012", "0", "0123"}) {
-		t.Error(got)
-	}
-}
-
-func TestOlderFarmLosesNoFilesOfACheckpoint(t *testing.T) {
-	m := startMachine(t, 0)
-	m.adjust = func(a *api.Assign) { a.MayCheckpoint = true }
-	m.assign("a", &api.Work{Call: "WriteAndSave", KeepFiles: true})
-	if got := m.success().String(); !strings.Contains(got, "need feature level 4") {
 		t.Error(got)
 	}
 }

@@ -1,7 +1,6 @@
 package program_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -63,9 +62,7 @@ func TestStretchesOfAnEarlierProgram(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it compiles the runtime of a release")
 	}
-	m := startBoxes(t, func(p *gobuild.Package, ctx context.Context, archs []string) ([]gobuild.Executable, error) {
-		return p.BuildAs(ctx, "b9ecfdb", archs)
-	})
+	m := startBoxes(t, buildAsStored(t))
 	drafttest.Run(t, &loggingMethods{machine: m, remembers: true}, 1, 100)
 }
 

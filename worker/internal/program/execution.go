@@ -349,7 +349,7 @@ func (x *execution) prepare() (err error) {
 			p.close()
 		}
 	}()
-	err = x.attempt.WithSpace(x.ctx, x.cfg.Dir, nil, func() (err error) {
+	err = x.cfg.Dir.WithSpace(x.ctx, nil, func() (err error) {
 		p.executable, err = x.cfg.Dir.Executable(x.ctx, x.executable())
 		return err
 	})

@@ -24,7 +24,6 @@ func (m *machine) wantFault(ending api.Ending, cause string) {
 
 func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
 	m := startMachine(t, 0)
-	m.adjust = func(a *api.Assign) { a.MayBlameWorker = true }
 	pid := m.hold("a1")
 	folder, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
 	m.must(err)
@@ -37,11 +36,9 @@ func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
 	m.must(syscall.Kill(pid, syscall.SIGTERM))
 	m.wantFault(api.Ending_DISTURBED, "SIGTERM")
 
-	for ending, mayBlame := range map[api.Ending]bool{api.Ending_UNFIT: true, api.Ending_PERMANENT: false} {
-		m.adjust = func(a *api.Assign) { a.MayBlameWorker, a.Attached.Program[0].Arch = mayBlame, "other" }
-		m.assign(ending.String(), &api.Work{Call: "Hold"})
-		m.wantFault(ending, "the program is not built for linux/")
-	}
+	m.adjust = func(a *api.Assign) { a.Attached.Program[0].Arch = "other" }
+	m.assign("c", &api.Work{Call: "Hold"})
+	m.wantFault(api.Ending_UNFIT, "the program is not built for linux/")
 }
 
 // A waiting process would otherwise count as an attempt that is about to free space.

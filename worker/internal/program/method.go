@@ -34,7 +34,7 @@ type Namespaces interface {
 	// runner.TaskError if the description is to blame.
 	Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error)
 	// AttachArguments moves the arguments of large messages into chunks.
-	AttachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure)
+	AttachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure)
 }
 
 const (
@@ -89,8 +89,7 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method.large = maps.Clone(ns.Large)
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.identity.deployment = x.attempt.Assign.Deployment
-	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: x.attempt.Assign.MayRemove}
-	x.request.Method.MayRenumber = x.attempt.Assign.MayRenumber
+	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: true, MayRenumber: true, MayTie: true}
 	x.request.Method.Read = x.attempt.IsRead()
 	describeTies(x.request.Method, x.attempt.Assign)
 	if work := x.attempt.Work; work.IsMessage {
@@ -149,7 +148,7 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		return c.bind(body)
 	case t == protocol.FrameLoad:
 		return c.sendFields(nil, false)
-	case t == protocol.FrameRemove && c.request.Method.MayRemove:
+	case t == protocol.FrameRemove:
 		c.method.removes = true
 		return nil
 	case t == protocol.FrameCancelTimer:
@@ -298,7 +297,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 	var arguments []chunk.Chunk
 	var f *outcome.Failure
 	if !x.attempt.InSprint {
-		arguments, f = x.cfg.Namespaces.AttachArguments(x.attempt.Assign, c.Submits)
+		arguments, f = x.cfg.Namespaces.AttachArguments(c.Submits)
 	}
 	if f != nil {
 		return x.attempt.Seal(x.attempt.NewReport(), f)

@@ -33,7 +33,7 @@ func (b *binder) Bind(_ context.Context, items map[string][]byte, description []
 	return json.Marshal(binding)
 }
 
-func (*binder) AttachArguments(*api.Assign, []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+func (*binder) AttachArguments([]*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
 	return nil, nil
 }
 
@@ -92,9 +92,7 @@ func TestDeployedProgramOfAnEarlierRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it compiles the runtime of a release")
 	}
-	m := startBoxes(t, func(p *gobuild.Package, ctx context.Context, archs []string) ([]gobuild.Executable, error) {
-		return p.BuildAs(ctx, "b9ecfdb", archs)
-	})
+	m := startBoxes(t, buildAsStored(t))
 	a, b := m.visit("a", true), m.visit("b", true)
 	if a.Process == b.Process {
 		t.Error("two namespaces share a process that knows only one")

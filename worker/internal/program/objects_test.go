@@ -212,9 +212,8 @@ func onWorker(t *testing.T, cacheBytes int64) user {
 	farm, err := embedded.Open(t.Context(), t.TempDir(), embedded.Options{Slots: 1, Open: true})
 	u.must(err)
 	log := slog.New(slog.DiscardHandler)
-	link := uplink.New(uplink.Config{Worker: "far", Join: farm.Addrs(), Level: feature.Deployments.Level(), Log: log})
-	always := func() bool { return true }
-	w, err := worker.New(worker.Setup{ID: "far", Slots: 3, Dial: link.Dial, Parts: link, LargeResults: always, Messages: always, Logger: log,
+	link := uplink.New(uplink.Config{Worker: "far", Join: farm.Addrs(), Level: feature.Floor, Log: log})
+	w, err := worker.New(worker.Setup{ID: "far", Slots: 3, Dial: link.Dial, Parts: link, Logger: log,
 		Allow: worker.Allowance{Kinds: []string{"programs"}, WorkDir: t.TempDir()}, Limits: worker.Limits{CacheBytes: cacheBytes}})
 	u.must(err)
 	ctx, stop := context.WithCancel(context.Background())

@@ -132,9 +132,6 @@ func (x *execution) explain(err error, p *process) error {
 	case syscall.ENOEXEC, syscall.E2BIG, syscall.EINVAL: // the task has named this architecture, so no worker would do better
 		return runner.TaskError{Failure: f}
 	case syscall.ENOENT:
-		if !x.attempt.Assign.MayBlameWorker {
-			return runner.TaskError{Failure: f}
-		}
 		if _, err := os.Stat(p.executable.Path); err != nil { // a cleaner has emptied the cache
 			return err
 		}

@@ -284,7 +284,7 @@ func TestSubtasks(t *testing.T) {
 	}
 	u.expectFailure(u.run(tasks.Task{Call: "Split", Inputs: encode(501)}), "limit", "501 is over the limit of 500")
 	run, _ := u.mapAll(tasks.Map{Call: "Split"}, encode(3))
-	if job, err := u.WaitJob(t.Context(), run.ID); err != nil || job.Succeeded != 8 {
+	if job, err := u.JobHandle(run.ID).Wait(t.Context()); err != nil || job.Succeeded != 8 {
 		t.Errorf("%+v, %v", job, err)
 	}
 }

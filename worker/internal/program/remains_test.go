@@ -49,7 +49,7 @@ type job struct {
 func (m *machine) newJob(memory int64) *job {
 	spec := &api.JobSpec{Call: "Steps"}
 	m.adjust = func(a *api.Assign) {
-		a.Job, a.Spec, a.Resources, a.MayCheckpoint = "job", spec, &api.Resources{Memory: memory}, true
+		a.Job, a.Spec, a.Resources = "job", spec, &api.Resources{Memory: memory}
 		spec = nil
 	}
 	return &job{machine: m}
@@ -275,11 +275,11 @@ func exists(path string) bool {
 func TestJobThatHasEndedLeavesNoProcess(t *testing.T) {
 	u := use(t, sample)
 	run, results := u.mapAll(tasks.Map{Call: "Refuse"}, encode(1))
-	_, err := u.WaitJob(t.Context(), run.ID)
+	_, err := u.JobHandle(run.ID).Wait(t.Context())
 	u.must(err)
-	_, err = u.RetryJob(t.Context(), run.ID)
+	_, err = u.JobHandle(run.ID).Retry(t.Context())
 	u.must(err)
-	_, err = u.WaitJob(t.Context(), run.ID)
+	_, err = u.JobHandle(run.ID).Wait(t.Context())
 	u.must(err)
 	for r, err := range u.JobResultsWith(t.Context(), run.ID, tasks.ResultOptions{}) {
 		u.must(err)

@@ -68,19 +68,9 @@ func TestTimerOfOneObjectCannotActForAnother(t *testing.T) {
 	}
 }
 
-func TestRemovalNeedsItsLevel(t *testing.T) {
-	m := startMachine(t, 0)
-	m.adjust = func(a *api.Assign) { a.Namespace, a.Load = "a", &api.Load{} }
-	m.assign("t", &api.Work{Call: "Session.End", Inputs: [][]byte{[]byte("false")}})
-	r := m.await(func(in *api.FromWorker) bool { return len(in.Completes) > 0 }).Completes[0]
-	if want := "upgrade all nodes and workers"; !strings.Contains(r.Cause, want) {
-		t.Errorf("the cause is %q, want %q", r.Cause, want)
-	}
-}
-
 func TestCallBehindARemovalGoesBack(t *testing.T) {
 	m := startMachine(t, 0)
-	m.adjust = func(a *api.Assign) { a.Namespace, a.Load, a.MayRemove = "a", &api.Load{}, true }
+	m.adjust = func(a *api.Assign) { a.Namespace, a.Load = "a", &api.Load{} }
 	m.assign("t1", &api.Work{Call: "Session.End", Inputs: [][]byte{[]byte("false")}})
 	m.assign("t2", &api.Work{Call: "Session.Use"})
 	r := m.await(func(in *api.FromWorker) bool { return len(in.Completes) > 0 }).Completes[0]

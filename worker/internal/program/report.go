@@ -28,7 +28,7 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 		f = x.fillResults(r.Outcome)
 	}
 	if f == nil {
-		f = a.AddSubtasks(r, x.subtasks.all())
+		r.Submits = x.subtasks.all()
 	}
 	var report attempts.Report
 	if f == nil && x.method != nil {

@@ -19,7 +19,6 @@ import (
 	"farm/internal/taskopts"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
@@ -190,8 +189,8 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 		if submitter.CallsProgram(t) {
 			x.addProgram(request)
 		}
-		if t.Encoded != nil { // an earlier worker needs the JSON of the arguments
-			request.Needs = kinds.WithLevel(request.Needs, feature.Methods.Level())
+		if t.Encoded != nil {
+			request.Needs = kinds.WithLevel(request.Needs, subtask.ArgumentsLevel)
 		}
 		total = s.bytes + proto.Size(request) - sizeOf(t.Encoded) // the arguments of a message can travel apart
 		return total, nil
@@ -210,16 +209,16 @@ func (x *execution) addProgram(m *api.Submit) {
 	m.Kind = string(kinds.Program)
 	m.Needs = slices.Sorted(slices.Values(slices.Concat(m.Needs, x.attempt.Assign.Grants)))
 	m.Work.FileAttributes = x.attempt.Work.FileAttributes
-	if m.Work.FileAttributes && x.attached.Shared != nil { // an earlier worker may be unable to read that bundle
-		m.Needs = kinds.WithLevel(m.Needs, feature.FileAttributes.Level())
+	if m.Work.FileAttributes && x.attached.Shared != nil {
+		m.Needs = kinds.WithLevel(m.Needs, subtask.AttributesLevel)
 	}
 	shared := x.attached.Shared
-	if x.attempt.Assign.MayKeepLargeFiles && shared.GetSize() > bundle.MaxSmallBytes {
-		m.Needs = kinds.WithLevel(m.Needs, feature.LargeFiles.Level())
+	if shared.GetSize() > bundle.MaxSmallBytes {
+		m.Needs = kinds.WithLevel(m.Needs, subtask.LargeFilesLevel)
 		shared = nil // the farm adds those of the parent; their manifest would fill the report
 	}
 	if m.Namespace != "" {
-		m.Needs = kinds.WithLevel(m.Needs, feature.Methods.Level())
+		m.Needs = kinds.WithLevel(m.Needs, subtask.MethodLevel)
 	}
 	if m.Work.IsMessage { // the farm adds the attachments of the parent
 		return
@@ -231,7 +230,7 @@ func (x *execution) addProgram(m *api.Submit) {
 	m.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()
 	if x.attempt.JobSpec.GetKeepFailedFiles() {
 		m.Work.KeepFailedFiles = true
-		m.Needs = kinds.WithLevel(m.Needs, feature.FailedFiles.Level())
+		m.Needs = kinds.WithLevel(m.Needs, subtask.FailedFilesLevel)
 	}
 	m.Work.Call = cmp.Or(m.Work.Call, x.attempt.JobSpec.GetCall())
 }

@@ -7,9 +7,9 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/run/program/protocol"
+	"farm/internal/run/subtask"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/namespace"
@@ -33,7 +33,7 @@ func (t *ties) addTo(c *api.Complete) {
 // describeTies tells the program whether its call is a request or a reply.
 func describeTies(m *protocol.Method, in *api.Assign) {
 	end := in.RepliesTo
-	m.MayTie, m.IsRequest = in.MayTie, in.IsRequest
+	m.IsRequest = in.IsRequest
 	m.RepliesTo = protocol.RequestEnd{Request: end.GetRequest(), Error: end.GetError(), Unanswered: end.GetUnanswered()}
 }
 
@@ -50,11 +50,11 @@ func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
 		return nil
 	}
 	i := slices.IndexFunc(s.list, func(request *api.Submit) bool { return slices.Contains(m.After, request.Id) })
-	if i < 0 || !x.attempt.Assign.MayTie {
+	if i < 0 {
 		return frame.ErrInvalid
 	}
-	for _, task := range []*api.Submit{s.list[i], m} { // an earlier worker would take both for plain messages
-		task.Needs = kinds.WithLevel(task.Needs, feature.Replies.Level())
+	for _, task := range []*api.Submit{s.list[i], m} {
+		task.Needs = kinds.WithLevel(task.Needs, subtask.ReplyLevel)
 	}
 	s.replies = append(s.replies, m.Id)
 	return nil
@@ -75,9 +75,6 @@ func (c *exchange) cancelTimer(body []byte) error {
 
 // changeTimer gives the name of a timer to a subtask, or to none if the ID is empty.
 func (x *execution) changeTimer(name, id string) error {
-	if !x.attempt.Assign.MayTie {
-		return frame.ErrInvalid
-	}
 	if err := names.ID.Check("name of a timer", name); err != nil {
 		return &refusal{failure: outcome.FailureOf(outcome.Invalid, err, true)}
 	}

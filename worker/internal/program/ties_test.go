@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
 	"farm/tasks"
 )
 
@@ -140,15 +139,5 @@ func TestMisfitFailsItsSender(t *testing.T) {
 	u.must(err)
 	if got := strings.Join(info.Warnings, "\n"); !strings.Contains(got, "does not fit Session.End") {
 		t.Errorf("the warnings are %q", got)
-	}
-}
-
-func TestNamedTimerNeedsItsLevel(t *testing.T) {
-	m := startMachine(t, 0)
-	m.adjust = func(a *api.Assign) { a.Namespace, a.Load = "a", &api.Load{} }
-	m.assign("t", &api.Work{Call: "Session.Renew"})
-	r := m.await(func(in *api.FromWorker) bool { return len(in.Completes) > 0 }).Completes[0]
-	if want := "upgrade all nodes and workers"; !strings.Contains(r.Cause, want) {
-		t.Errorf("the cause is %q, want %q", r.Cause, want)
 	}
 }

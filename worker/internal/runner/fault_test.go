@@ -17,30 +17,30 @@ import (
 )
 
 func TestEndingsOfFaults(t *testing.T) {
-	// Each letter is the ending of one attempt of the same task on one worker: DISTURBED, UNFIT, FAILURE, STOPPED, or - for a return.
-	const passes, lasts, doubted, fails, returns = "DDDDDD", "UUUUUU", "DDUDDU", "FFFFFF", "------"
+	// Each letter is the ending of one attempt of the same task on one worker: DISTURBED, UNFIT, FAILURE, or STOPPED.
+	const passes, lasts, doubted, fails = "DDDDDD", "UUUUUU", "DDUDDU", "FFFFFF"
 	ownLimit := &workdir.TaskError{Err: errors.New("too much")}
 	for _, c := range []struct {
-		err                      error
-		before, after, unblaming string
+		err           error
+		before, after string
 	}{
-		{ErrSignalled, passes, passes, returns},
-		{os.NewSyscallError("fork", syscall.EAGAIN), passes, doubted, returns},
-		{Passing(errors.New("no memory")), passes, doubted, returns},
-		{&workdir.DiskFullError{Err: syscall.ENOSPC, Crowded: true}, passes, doubted, returns},
-		{&workdir.DiskFullError{Err: syscall.ENOSPC}, lasts, lasts, returns},
-		{&workdir.DiskFullError{Err: ownLimit}, lasts, lasts, fails},
-		{fmt.Errorf("input files: %w", syscall.EROFS), lasts, lasts, returns},
-		{Lasting(errors.New("no grant")), lasts, lasts, returns},
-		{Unfit(&outcome.Failure{Kind: outcome.Exit, Message: "no program"}), lasts, lasts, fails},
-		{workdir.ErrVanished, doubted, doubted, returns},
-		{sandbox.ErrSupervisor, doubted, doubted, returns},
-		{ownLimit, fails, fails, fails},
-		{TaskError{outcome.Stopped()}, "SSSSSS", "SSSSSS", "SSSSSS"},
+		{ErrSignalled, passes, passes},
+		{os.NewSyscallError("fork", syscall.EAGAIN), passes, doubted},
+		{Passing(errors.New("no memory")), passes, doubted},
+		{&workdir.DiskFullError{Err: syscall.ENOSPC, Crowded: true}, passes, doubted},
+		{&workdir.DiskFullError{Err: syscall.ENOSPC}, lasts, lasts},
+		{&workdir.DiskFullError{Err: ownLimit}, lasts, lasts},
+		{fmt.Errorf("input files: %w", syscall.EROFS), lasts, lasts},
+		{Lasting(errors.New("no grant")), lasts, lasts},
+		{Unfit(&outcome.Failure{Kind: outcome.Exit, Message: "no program"}), lasts, lasts},
+		{workdir.ErrVanished, doubted, doubted},
+		{sandbox.ErrSupervisor, doubted, doubted},
+		{ownLimit, fails, fails},
+		{TaskError{outcome.Stopped()}, "SSSSSS", "SSSSSS"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			got := [3]string{endingsOf(t, c.err, true, false), endingsOf(t, c.err, true, true), endingsOf(t, c.err, false, true)}
-			if want := [3]string{c.before, c.after, c.unblaming}; got != want {
+			got := [2]string{endingsOf(t, c.err, false), endingsOf(t, c.err, true)}
+			if want := [2]string{c.before, c.after}; got != want {
 				t.Errorf("%v: %q, want %q", c.err, got, want)
 			}
 		})
@@ -48,16 +48,12 @@ func TestEndingsOfFaults(t *testing.T) {
 }
 
 // endingsOf returns the first letters of the endings of six attempts, and checks their reports.
-func endingsOf(t *testing.T, err error, mayBlame, ran bool) (letters string) {
+func endingsOf(t *testing.T, err error, ran bool) (letters string) {
 	r := begin()
-	r.base.Worker, r.Assign.MayBlameWorker, r.Ran = "lab7", mayBlame, ran
+	r.base.Worker, r.Ran = "lab7", ran
 	for range 6 {
 		began := time.Now()
 		c := r.ReportError(t.Context(), err, Blame(err)).Complete
-		if c == nil {
-			letters += "-"
-			continue
-		}
 		letters += c.Ending.String()[:1]
 		disturbed, named := c.Ending == api.Ending_DISTURBED, strings.Contains(c.Cause, " on worker lab7")
 		if named != (c.Ending == api.Ending_UNFIT) || disturbed != (c.Outcome.GetError() == nil) || disturbed != (time.Since(began) > 0) {
@@ -70,7 +66,6 @@ func endingsOf(t *testing.T, err error, mayBlame, ran bool) (letters string) {
 func TestStoppingWorkerReturnsAfterAPassingFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, stop := beginInAgent(t)
-		r.Assign.MayBlameWorker = true
 		stop()
 		synctest.Wait()
 		for range maxDoubts {

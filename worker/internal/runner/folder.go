@@ -16,19 +16,11 @@ import (
 	"farm/worker/internal/workdir"
 )
 
-// The methods of this file use the folder of an attempt. They look for faults of the worker only if the leader can learn of them.
-
-// WithSpace is like workdir.Dir.WithSpace.
-func (r *Attempt) WithSpace(ctx context.Context, dir *workdir.Dir, own *workdir.Folder, step func() error) error {
-	if !r.Assign.MayBlameWorker {
-		return step()
-	}
-	return dir.WithSpace(ctx, own, step)
-}
+// The methods of this file use the folder of an attempt.
 
 // TakeFolder returns a prepared folder. The caller must release it.
 func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Contents) (folder *workdir.Folder, err error) {
-	err = r.WithSpace(ctx, dir, nil, func() error {
+	err = dir.WithSpace(ctx, nil, func() error {
 		f, err := dir.Take(c.Shared)
 		if err != nil {
 			return err
@@ -45,7 +37,7 @@ func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Co
 
 // MakeHome is like the method of a folder from TakeFolder.
 func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Folder) (path string, err error) {
-	err = r.WithSpace(ctx, dir, f, func() (err error) {
+	err = dir.WithSpace(ctx, f, func() (err error) {
 		path, err = f.MakeHome()
 		return err
 	})
@@ -57,13 +49,10 @@ func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Fol
 
 // PrepareAgain prepares a folder from TakeFolder for another call.
 func (r *Attempt) PrepareAgain(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, c workdir.Contents) error {
-	return r.WithSpace(ctx, dir, f, func() error { return r.prepare(ctx, f, c) })
+	return dir.WithSpace(ctx, f, func() error { return r.prepare(ctx, f, c) })
 }
 
 func (r *Attempt) prepare(ctx context.Context, f *workdir.Folder, c workdir.Contents) error {
-	if !r.Assign.MayBlameWorker {
-		return f.Prepare(ctx, c)
-	}
 	for name, path := range c.Links {
 		if _, err := os.Stat(path); err != nil {
 			return Lasting(advice.Add(fmt.Errorf("the granted folder %q is missing: %w", name, err), "restore it, or start the worker without its --grant"))
@@ -81,7 +70,7 @@ func (r *Attempt) prepare(ctx context.Context, f *workdir.Folder, c workdir.Cont
 // CheckFolder returns workdir.ErrVanished if a cleaner has been at the folder, because no end of the code is then its own. Otherwise
 // it returns err, which can be nil. It also keeps the error of a cancellation or a signal.
 func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
-	if !r.Assign.MayBlameWorker || errors.Is(err, ErrSignalled) {
+	if errors.Is(err, ErrSignalled) {
 		return err
 	}
 	if e, ok := errors.AsType[TaskError](err); ok && e.Kind == outcome.Cancelled {
@@ -92,17 +81,15 @@ func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
 
 // collection returns the options for the files of the attempt. The process of a program outlasts its call.
 func (r *Attempt) collection() workdir.Collection {
-	return workdir.Collection{Large: r.Assign.MayKeepLargeFiles, Ended: r.Assign.Kind == string(kinds.Command), Named: r.Assign.Step != nil}
+	return workdir.Collection{Large: true, Ended: r.Assign.Kind == string(kinds.Command), Named: r.Assign.Step != nil}
 }
 
 // Collect adds the files that the code has created to a report from Seal. After an error, the caller must call ReportError.
 func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) error {
-	if r.Assign.MayBlameWorker {
-		if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
-			return err
-		}
+	if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
+		return err
 	}
-	if err := r.WithSpace(ctx, dir, f, func() error { return f.Collect(ctx, report, r.collection()) }); err != nil {
+	if err := dir.WithSpace(ctx, f, func() error { return f.Collect(ctx, report, r.collection()) }); err != nil {
 		return r.CheckFolder(f, err)
 	}
 	err := r.CheckFolder(f, nil)
@@ -120,7 +107,7 @@ func (r *Attempt) CollectFailed(ctx context.Context, dir *workdir.Dir, f *workdi
 	if !final || !r.Work.KeepFailedFiles {
 		return
 	}
-	err := r.WithSpace(ctx, dir, f, func() error { return f.Collect(ctx, report, r.collection()) })
+	err := dir.WithSpace(ctx, f, func() error { return f.Collect(ctx, report, r.collection()) })
 	if e := report.Outcome.GetError(); err != nil && e != nil {
 		e.Message += "\n    the files of this run are lost: " + text.Clip(text.Valid(err.Error()), outcome.MaxCause)
 	}

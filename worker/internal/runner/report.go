@@ -10,7 +10,6 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
-	"farm/internal/taskopts"
 	"farm/internal/taskopts/batches"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -29,16 +28,6 @@ func (r *Attempt) NewReport() *api.Complete {
 	c.Outcome.Notice = text.Clip(text.Valid(r.Notice), outcome.MaxCause)
 	c.Outcome.Slow = r.slow
 	return c
-}
-
-// AddSubtasks adds the tasks that a successful attempt has submitted to its report. It returns a failure instead if the
-// leader would ignore their options.
-func (r *Attempt) AddSubtasks(c *api.Complete, subtasks []*api.Submit) *outcome.Failure {
-	if err := taskopts.CheckSubtasks(r.Assign, subtasks...); err != nil {
-		return outcome.FailureOf(outcome.Invalid, err, true)
-	}
-	c.Submits = subtasks
-	return nil
 }
 
 // Seal sets the ending of a report from f, which is nil after a success, and fits the report into the limits of the
@@ -105,9 +94,9 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 		report.Shortage = shortage
 		return report
 	}
-	mayBlame, kind := r.Assign.MayBlameWorker, string(r.base.kind)
+	kind := string(r.base.kind)
 	switch {
-	case f != nil && (!mayBlame || f.Kind == outcome.Cancelled || !IsFault(err)):
+	case f != nil && (f.Kind == outcome.Cancelled || !IsFault(err)):
 		return r.Seal(r.NewReport(), f)
 	case isElsewhere(err):
 		r.base.Log.Info("this worker does not see the folder of a job, so the task goes back to the farm", "task", r.Task, "reason", err)
@@ -123,7 +112,7 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 		return r.disturbed(r.signalCause())
 	}
 	r.base.Log.Error("cannot run a "+kind+", so the task goes back to the farm", "task", r.Task, "error", err)
-	if mayBlame && r.lasts(err) {
+	if r.lasts(err) {
 		report := r.Seal(r.NewReport(), r.unfitFailure(err))
 		report.Ending = api.Ending_UNFIT
 		return report
@@ -137,7 +126,7 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 
 // disturbed returns the report for a passing fault.
 func (r *Attempt) disturbed(cause string) attempts.Report {
-	if !r.Assign.MayBlameWorker || r.base.Stops() {
+	if r.base.Stops() {
 		return attempts.Report{}
 	}
 	return r.bareReport(api.Ending_DISTURBED, cause)

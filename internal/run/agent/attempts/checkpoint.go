@@ -30,9 +30,6 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	case len(data) == 0 && !a.Assign.HasCheckpoint && !a.saves:
 		answer(&api.CheckpointReply{})
 		return c
-	case !a.Assign.MayCheckpoint: // the leader may not know the request, and would never answer
-		answer(&api.CheckpointReply{Error: &api.Error{Code: api.Code_INVALID, Message: NoCheckpoints}})
-		return c
 	}
 	a.saves = a.saves || len(data) > 0
 	t.lastCall++ // not a number of the attempt, because the worker can return an attempt and get it again
@@ -54,9 +51,6 @@ func (a *Attempt) keepCheckpoint(input uint32, data []byte, files *api.Manifest)
 	}
 	return &api.CheckpointReply{}
 }
-
-// NoCheckpoints is the message for an attempt that the farm has assigned below the level of checkpoints.
-const NoCheckpoints = "checkpoints need feature level 3, and this attempt began at a lower one: upgrade all nodes"
 
 func attemptOver() *api.CheckpointReply {
 	return &api.CheckpointReply{Error: &api.Error{Code: api.Code_CONFLICT, Message: "the attempt is over"}}

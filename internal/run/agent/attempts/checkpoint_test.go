@@ -27,7 +27,7 @@ func TestCheckpointCalls(t *testing.T) {
 		tr.Handle(&api.Instruction{Do: &api.Instruction_Checkpoint{Checkpoint: &api.CheckpointReply{Number: number, Data: []byte("ok")}}}, time.Time{})
 	}
 
-	a := start(&api.Assign{Task: "a", MayCheckpoint: true})
+	a := start(&api.Assign{Task: "a"})
 	ask(a, "") // needs no request
 	ask(a, "one")
 	tr.Withdraw(ask(a, "two"))
@@ -41,17 +41,13 @@ func TestCheckpointCalls(t *testing.T) {
 	tr.Return(a)
 	ask(a, "late")
 
-	again := start(&api.Assign{Task: "a", MayCheckpoint: true}) // the leader has missed the return
+	again := start(&api.Assign{Task: "a"}) // the leader has missed the return
 	ask(again, "again")
 	tr.Finish(again, Report{Complete: &api.Complete{Task: "a", Attempt: 1}}, time.Time{})
 	out.expect(t, "checkpoint 4 again", "report a.1")
 
-	old := start(&api.Assign{Task: "b"})
-	ask(old, "")
-	ask(old, "old")
-	out.expect(t)
 	const over = ":the attempt is over"
-	if want := []string{":", "one:ok", over, "late" + over, "again" + over, ":", "old:" + NoCheckpoints}; !slices.Equal(answers, want) {
+	if want := []string{":", "one:ok", over, "late" + over, "again" + over}; !slices.Equal(answers, want) {
 		t.Errorf("the answers are %q, want %q", answers, want)
 	}
 }

@@ -36,7 +36,7 @@ func newStretchTest(items ...*api.Item) *stretchTest {
 
 // assign assigns the next task of the stretch, and returns its ID.
 func (s *stretchTest) assign(stores bool) string {
-	id, place := fmt.Sprint("t", s.tasks), &api.StepPlace{Stretch: 7, Draft: s.tasks, Stores: stores, SurvivesDrain: true}
+	id, place := fmt.Sprint("t", s.tasks), &api.StepPlace{Stretch: 7, Draft: s.tasks, Stores: stores}
 	s.Handle(assign(&api.Assign{Task: id, Namespace: "n", Epoch: 1, Load: s.load, Step: place}), time.Time{})
 	s.tasks++
 	s.load = nil

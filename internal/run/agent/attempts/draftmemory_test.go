@@ -44,7 +44,7 @@ func (m *memoryTest) send(name string, place *api.StepPlace) {
 
 // next assigns the next task of a stretch, and starts it. It returns nil if no executor gets a task.
 func (m *memoryTest) next(name string, stores bool) *Attempt {
-	m.send(name, &api.StepPlace{Stretch: uint64(name[0]), Draft: m.tasks[name], Stores: stores, SurvivesDrain: true})
+	m.send(name, &api.StepPlace{Stretch: uint64(name[0]), Draft: m.tasks[name], Stores: stores})
 	m.tasks[name]++
 	return m.startNext()
 }

@@ -178,7 +178,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 		}
 		mustLeave := before.IsZero()
 		if t.Draining {
-			mustLeave = !t.awaitsStores()
+			mustLeave = t.DropsDrafts
 		}
 		if ns.canStart() && ns.queue[0].draft > 0 && !mustLeave {
 			return true

@@ -83,7 +83,7 @@ func (w *sprintWorker) handle(i *api.Instruction) {
 func (w *sprintWorker) assignTo(position int, place *api.StepPlace, work *api.Work) string {
 	w.order++
 	place.Position, place.Group = int32(position), w.group
-	place.Stretch, place.Draft, place.SurvivesDrain = 7, w.tasks[position], true
+	place.Stretch, place.Draft = 7, w.tasks[position]
 	in := &api.Assign{Task: fmt.Sprintf("loop/t%d-%d", w.order, position), Namespace: w.group[position], Epoch: 1, Order: w.order, Step: place}
 	in.Work, _ = proto.Marshal(work)
 	if place.Draft == 0 {

@@ -620,7 +620,7 @@ func TestLargeUndeliveredMessages(t *testing.T) {
 		if a == nil || !a.ReportsSprint() {
 			t.Fatalf("%s: the next attempt is %v", name, a)
 		}
-		complete := w.StartReport(a, func(_ *api.Assign, subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
+		complete := w.StartReport(a, func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
 			if c.attaches && bytes == taskopts.MaxSubmissionBytes {
 				subtasks[0].Work.Encoded = nil
 			}

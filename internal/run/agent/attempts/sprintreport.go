@@ -139,19 +139,19 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 
 // AttachFunc moves the arguments of the largest messages into chunks, until the subtasks have at most so
 // many bytes, or no arguments are left.
-type AttachFunc func(in *api.Assign, subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
+type AttachFunc func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
 
 // StartReport is Start for an attempt from Next that ReportsSprint. Its messages are too large for a report.
 // The caller must pass the result of complete to Finish. That function can take long, and needs no tracker.
 func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (complete func() Report) {
 	t.Start(a, unstoppable{}, now)
-	in, r := a.Assign, t.takeReport(a)
+	r := t.takeReport(a)
 	return func() Report {
 		room := taskopts.MaxSubmissionBytes
 		if len(r.Submits) > taskopts.MaxMessages { // so many IDs can fill the usual room, and small arguments are not worth a chunk
 			room *= 2
 		}
-		chunks, err := attach(in, r.Submits, room)
+		chunks, err := attach(r.Submits, room)
 		if err == nil && sizeOfSubtasks(r.Submits) <= wave.MaxUndeliveredBytes {
 			r.Chunks = append(r.Chunks, chunks...)
 			return r

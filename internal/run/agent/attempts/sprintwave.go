@@ -50,7 +50,7 @@ func (t *Tracker) runWave(s *sprint, b *wave.Batch) {
 		t.loseSprint(s, "the worker lacks a namespace of the sprint")
 	case slices.ContainsFunc(b.Letters, s.isMisdirected):
 		t.loseSprint(s, "the leader has sent a letter to the wrong worker")
-	case t.Draining && !t.awaitsStores():
+	case t.Draining && t.DropsDrafts:
 		t.loseSprint(s, "the worker has stopped")
 	default:
 		t.beginWave(s, b)

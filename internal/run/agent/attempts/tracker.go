@@ -64,7 +64,6 @@ type Tracker struct {
 	rounds  map[string]*roundSize // of loops with stretches, by their first namespaces
 	askedAt time.Time             // see TakeIdleDrafts
 
-	draftsSurviveDrain bool // as in api.StepPlace; the feature level never falls
 }
 
 // New returns a tracker for a worker with the given number of slots.
@@ -189,7 +188,6 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	t.hasNewWork = true
 	a.inStep, a.stretchPlace = in.Step != nil, stretchPlaceOf(in)
 	a.mayRepeat = a.InStretch() || in.Step.GetMayRepeat()
-	t.draftsSurviveDrain = t.draftsSurviveDrain || in.Step.GetSurvivesDrain()
 	t.nameBytes += a.nameBytes()
 	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes

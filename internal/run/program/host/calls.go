@@ -45,8 +45,8 @@ func OnlyComputes() { onlyComputes = true }
 
 // server answers the requests for calls.
 type server struct {
-	first       *protocol.Request // nil before it has arrived
-	objects     *objects          // nil unless the process calls methods
+	isInJob     bool     // the request is for a task of a job
+	objects     *objects // nil unless the process calls methods
 	goroutines  goroutines
 	files       files
 	temp        tempFolders
@@ -74,7 +74,7 @@ func serveCalls() {
 // answer calls a function for the inputs of a request, and sends the response. It stops after a call that has
 // panicked or left something harmful behind, because the next one could fail for that.
 func (s *server) answer(req *protocol.Request) {
-	s.admit(req)
+	s.isInJob = req.Job != ""
 	resp, finished := &protocol.Response{Number: req.Number}, false
 	defer func() {
 		if !finished {
@@ -87,7 +87,7 @@ func (s *server) answer(req *protocol.Request) {
 			current.Store(nil)
 			worker.callMu.Unlock()
 		}
-		resp.IgnoresStops = setting.ReadsSignals && ignoresStops()
+		resp.IgnoresStops = ignoresStops()
 		resp.Allocated += s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()

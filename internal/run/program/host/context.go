@@ -25,7 +25,7 @@ var announcedContext bool
 
 // announceContext tells the worker whether the following calls have a context, unless it knows that.
 func announceContext(has bool) {
-	if has != announcedContext && setting.EndsContexts {
+	if has != announcedContext {
 		announcedContext = has
 		worker.send(protocol.FrameContext, func(b []byte) []byte { return wire.AppendBool(b, has) })
 	}

@@ -2,7 +2,6 @@ package host
 
 import (
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 )
@@ -57,10 +56,4 @@ func (f *files) holdsWritten(since time.Time) bool {
 		return err
 	})
 	return found || err != nil
-}
-
-// isEmpty reports whether a folder is known to have no entries.
-func isEmpty(folder string) bool {
-	entries, err := os.ReadDir(folder)
-	return err == nil && len(entries) == 0
 }

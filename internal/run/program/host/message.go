@@ -30,7 +30,7 @@ func CurrentSender(function string) Sender {
 
 // Send passes a message to the worker, and then its reply.
 func (t *Task) Send(l Letter) (string, error) {
-	if err := t.maySend(l.Timer != "" || l.Reply != nil); err != nil {
+	if err := t.maySend(); err != nil {
 		return "", err
 	}
 	call, reply, err := l.encode()
@@ -57,31 +57,26 @@ func (t *Task) hasMethod(name string) bool {
 
 // CancelTimer lets the commit of the running method end a named timer.
 func (t *Task) CancelTimer(name string) error {
-	if err := t.maySend(true); err != nil {
+	if err := t.maySend(); err != nil {
 		return err
 	}
 	_, err := t.call(protocol.FrameCancelTimer, []byte(name))
 	return err
 }
 
-// maySend returns an error unless the task can send a message. A tied message is a request or a named timer.
-func (t *Task) maySend(isTied bool) error {
+// maySend returns an error unless the task can send a message.
+func (t *Task) maySend() error {
 	switch {
 	case worker == nil:
 		return errors.New("no worker has started this process, so the message would be lost: call the method through farm, as with tasks.Method")
 	case t.Method == nil:
 		return errors.New("only a method that runs in a namespace can send messages: use farm.Submit")
-	case isTied && !t.Method.MayTie:
-		return errors.New("this worker or the farm runs an older version, which has no replies and named timers: upgrade all nodes and workers")
 	}
 	return nil
 }
 
 // sendCall sends one message, and returns the ID of its task. The options can be nil.
 func (t *Task) sendCall(namespace string, call encodedCall, options any, envelope protocol.Envelope) (string, error) {
-	if options != nil && !setting.ExactReplies {
-		return "", errors.New("this worker runs an older version of farm, whose messages have no options: upgrade it")
-	}
 	hasJSON := options != nil || envelope != protocol.Envelope{}
 	if !hasJSON {
 		if id, isPosted := t.tryPost(namespace, call); isPosted {
@@ -92,7 +87,7 @@ func (t *Task) sendCall(namespace string, call encodedCall, options any, envelop
 		return "", err
 	}
 	data := frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), call.name), call.arguments)
-	if hasJSON && setting.ExactReplies {
+	if hasJSON {
 		text, err := encodeWith(options, envelope)
 		if err != nil {
 			return "", err
@@ -157,7 +152,7 @@ func (t *Task) ExactResult(id string, v any) error {
 	case d.Missing != "":
 		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
 	default:
-		const causes = "it is not a message to a method, the results of all dependencies are too large, or the leader or this worker runs an older version of farm"
+		const causes = "it is not a message to a method, or the results of all dependencies are too large"
 		return fmt.Errorf("only the JSON of the result of task %s has arrived: %s", id, causes)
 	}
 	if err := value.Exact.DecodeAndWarn(value.Codec{}, d.Encoded, 0, value.Root{Value: to.Elem()}, warnOfType); err != nil {

@@ -63,7 +63,6 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		return
 	}
 	object := s.objects.last
-	object.Tracker.KeepsNumbers = !req.Method.MayRenumber
 	object.gauge.BeforeRunning()
 	last := s.deliverAll(req, resp, c)
 	task, r, quiet := last.task, last.result, last.isQuiet
@@ -84,7 +83,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		r = object.storeAfter(r)
 	}
 	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
-	resp.Lendable = setting.Borrows && req.Method.Object != 0 && !object.hasCaches()
+	resp.Lendable = req.Method.Object != 0 && !object.hasCaches()
 	if req.Method.Collect {
 		object.gauge.Keep(object.forgetOutlines)
 		object.gauge.Collect()
@@ -110,7 +109,6 @@ func (s *state) storeAfter(r protocol.Result) protocol.Result {
 func (s *state) encodeKept(req *protocol.Request) protocol.Result {
 	current.Store(&Task{Request: req}) // a MarshalBinary method can use package farm
 	s.beginMeasuring()
-	s.Tracker.KeepsNumbers = !req.Method.MayRenumber
 	r := s.storeAfter(protocol.Result{JSON: []byte("null")})
 	s.measure()
 	if s.gauge != nil {

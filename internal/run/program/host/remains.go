@@ -1,7 +1,6 @@
 package host
 
 import (
-	"maps"
 	"os"
 	"slices"
 	"time"
@@ -17,19 +16,6 @@ import (
 
 // filesInterval is the number of calls after which the process looks for leaked descriptors.
 const filesInterval = 16
-
-// admit ends the process unless it can serve a request. Only an earlier worker sends one that it cannot serve.
-func (s *server) admit(req *protocol.Request) {
-	if s.first == nil {
-		s.first = &protocol.Request{Job: req.Job, Args: req.Args, Units: req.Units, ScheduledFor: req.ScheduledFor}
-	}
-	same := req.Job == s.first.Job && req.ScheduledFor == s.first.ScheduledFor &&
-		maps.Equal(req.Args, s.first.Args) && maps.EqualFunc(req.Units, s.first.Units, slices.Equal)
-	encodes := req.Method != nil && req.Method.Encode // it is for a task that needs another process
-	if !same && !encodes {
-		os.Exit(exitProtocol)
-	}
-}
 
 // enterFolder records the state of the private folder at the start of a request. It ends the process if the worker has
 // removed files that it needs, or if a goroutine has already written into the prepared folder.
@@ -90,15 +76,10 @@ func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
 // the end of a request.
 func (s *server) leftBehind(dirty, last bool) bool {
 	s.calls++
-	if !setting.Lasting && (dirty || last) && !isEmpty(temp) {
-		s.files.fragile = true
-	}
 	switch {
 	case dirty && s.files.fragile, s.temp.needNewProcess():
 		return true
-	case !setting.Lasting:
-		return s.goroutines.remain() || (last || s.calls%filesInterval == 0) && s.files.remain()
-	case last && s.first.Job == "" && s.objects == nil: // the next task may have nothing to do with this one
+	case last && !s.isInJob && s.objects == nil: // the next task may have nothing to do with this one
 		return s.goroutines.remain() || s.files.remain()
 	}
 	s.goroutines.update(dirty || last && s.forOneCall)

@@ -7,8 +7,6 @@ func (t *Task) RemoveNamespace() error {
 	switch {
 	case t.Method == nil:
 		return errors.New("only a method that runs in a namespace can remove it")
-	case !t.Method.MayRemove:
-		return errors.New("this worker or the farm runs an older version, whose methods cannot remove their namespaces: upgrade all nodes and workers")
 	case goroutineID() != servingGoroutine: // a timer of an earlier call would remove the namespace that happens to run
 		return errors.New("only the goroutine of the method can remove its namespace: for a later removal, send a message with a delay")
 	}

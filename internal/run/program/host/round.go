@@ -6,7 +6,7 @@ import (
 )
 
 // Place returns the place of the running method in its step, for the named function of package
-// farm. It panics outside a step, and on an earlier worker, which sends no place.
+// farm. It panics outside a step.
 func Place(function string) (p round.Place) {
 	if r := TestRecording(); r != nil {
 		p = r.Place

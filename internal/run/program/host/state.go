@@ -51,7 +51,7 @@ func newReceiver(receiver reflect.Type, valueBytes int) (*value.Receiver, error)
 
 // reportWhole tells the worker about a slow step.
 func reportWhole(w changes.Whole) {
-	if setting.ReadsWhole {
+	if worker != nil {
 		worker.send(protocol.FrameWhole, w.Append)
 	}
 }

@@ -20,7 +20,7 @@ import (
 //
 // A call that allocates little in a small object usually announces nothing.
 
-// newGauge returns the gauge for the fields of a receiver, or nil if the worker reads no measurements.
+// newGauge returns the gauge for the fields of a receiver, or nil if no worker limits the memory.
 func newGauge() *gcpace.Gauge {
 	if setting.Memory == 0 {
 		return nil

@@ -155,9 +155,6 @@ func (t *Task) Submit(description any) (string, error) {
 	return string(id), err
 }
 
-// IgnoresOptions reports whether the worker would ignore the farm.Options in the description of a task.
-func IgnoresOptions() bool { return worker != nil && !setting.ReadsOptions }
-
 // encodeTask returns the JSON for the description of a task, or an error if that would not be exact.
 func encodeTask(description any) ([]byte, error) {
 	if text, found := invalidText(reflect.ValueOf(description)); found {

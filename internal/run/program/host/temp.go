@@ -75,7 +75,7 @@ func (t *tempFolders) hasNews() bool { return !onlyComputes && (t.temp.hasNews()
 // needNewProcess is hasNews, and tells the worker about such files.
 func (t *tempFolders) needNewProcess() bool {
 	hasFiles := t.hasNews()
-	if hasFiles && setting.ReadsTemp {
+	if hasFiles {
 		worker.send(protocol.FrameTemp, func(b []byte) []byte { return append(b, protocol.TempEndsProcess) })
 	}
 	return hasFiles

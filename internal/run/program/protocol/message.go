@@ -8,7 +8,7 @@ type Envelope struct {
 	Timer string `json:",omitempty"`
 	// IsReply makes the message the reply to the one after which it runs.
 	IsReply bool `json:",omitempty"`
-	// Misfit is the reason why the method of this program could not take the arguments. Earlier workers ignore it.
+	// Misfit is the reason why the method of this program could not take the arguments.
 	Misfit string `json:",omitempty"`
 }
 

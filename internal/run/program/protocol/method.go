@@ -30,9 +30,9 @@ type Method struct {
 	// Unless it is 0, the worker sends the replies to FrameLoad unasked, after that to the first FrameBind.
 	Object    uint64
 	Forget    []uint64 // objects that the worker will not name again
-	MayRemove bool     // the worker and the farm know FrameRemove
+	MayRemove bool     // workers always set it, like MayRenumber and MayTie; stored executables ask for all three
 
-	MayRenumber bool // as in api.Assign
+	MayRenumber bool // the process can number the objects of a field unlike a complete encoding
 
 	// Read asks the process to store nothing. If the method changes fields, one FrameStore without
 	// data names them.

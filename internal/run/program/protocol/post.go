@@ -14,7 +14,7 @@ const (
 
 // Posts permits a call to send FramePost.
 type Posts struct {
-	Count    int    // greatest number; 0 from an earlier worker
+	Count    int    // greatest number
 	IDPrefix string // the ID of a post is this text and its number, from 1
 }
 

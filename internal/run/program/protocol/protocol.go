@@ -105,15 +105,16 @@ const (
 // Variable is the name of the environment variable that has the Setting of a process.
 const Variable = "FARM_PROGRAM"
 
-// Setting is what a process knows before its first frame.
+// Setting is what a process knows before its first frame. Workers always set the flags after Main, because stored
+// executables do without each part of the protocol whose flag is missing.
 type Setting struct {
 	Main       bool // the process runs the function main
 	StackBytes int  // limit of each goroutine
-	// ReadsOptions reports whether the worker reads farm.Options in FrameSubmit. Earlier workers would ignore them.
+	// ReadsOptions reports whether the worker reads farm.Options in FrameSubmit.
 	ReadsOptions bool
 	// Lasting reports whether the worker keeps the temporary folder between calls, and reads Response.Lingering.
 	Lasting bool
-	// EndsContexts reports whether the worker knows FrameContext. Earlier workers kill the process at once.
+	// EndsContexts reports whether the worker knows FrameContext.
 	EndsContexts bool
 	// ReadsTemp reports whether the worker knows FrameTemp.
 	ReadsTemp bool
@@ -137,10 +138,9 @@ func (s Setting) String() string {
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
-	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
+	_, err := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
 		&s.Borrows, &s.ReadsSignals)
-	return s, n >= required
+	return s, err == nil
 }
 
 // Dependency is the result of a task after which the task runs.
@@ -324,7 +324,7 @@ func (r *Response) Append(b []byte) []byte {
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
 	}
 	flags := []bool{r.Lingering, r.Answer, r.Lendable, r.IgnoresStops}
-	for ; slices.Contains(flags, true); flags = flags[1:] { // an earlier worker refuses further fields
+	for ; slices.Contains(flags, true); flags = flags[1:] { // the missing flags are false
 		b = wire.AppendBool(b, flags[0])
 	}
 	return b

@@ -29,9 +29,6 @@ func TestBytesOfVersion1(t *testing.T) {
 			t.Errorf("%+v, %v", got, err)
 		}
 	}
-	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{Main: true, StackBytes: 8}) {
-		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
-	}
 	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true,
 		ReadsWhole: true, Memory: 9, Borrows: true, ReadsSignals: true}
 	const text = "true 8 true true true true true true 9 true true"

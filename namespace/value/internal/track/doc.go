@@ -24,9 +24,6 @@
 // again. An object that is referred to only in part is dropped too, and the walk finds its used parts as new objects.
 // Only an array whose first elements are unused is shortened in place.
 //
-// Workers of earlier releases take other numbers for a change. While the farm has such a worker, the tracker encodes the
-// whole unit after each change of its references.
-//
 // # Invariants
 //
 //  1. A patched unit has the same values, objects and types as a complete encoding, perhaps with other numbers. So it

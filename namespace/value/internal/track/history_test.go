@@ -97,9 +97,6 @@ func (s *storedReceiver[T]) check(want []codec.Unit) error {
 	}
 	for i, u := range want {
 		stored := s.units[u.Names[0]].Data
-		if s.Tracker.KeepsNumbers && !bytes.Equal(stored, u.Data) {
-			return fmt.Errorf("%v differs from its complete encoding", u.Names)
-		}
 		if !bytes.Equal(again[i].Data, u.Data) {
 			return fmt.Errorf("%v has another value after loading", u.Names)
 		}
@@ -294,24 +291,18 @@ func setBlockBytes(t *testing.T, n int) {
 
 func TestGeneratedHistories(t *testing.T) {
 	for seed := range seeds.Range(3, 3) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkHistory(t, seed, false) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkHistory(t, seed) })
 	}
 }
 
 // With an unknown version of Go, maps are encoded in each step.
 func TestHistoryWithoutMapLayout(t *testing.T) {
 	track.HideMapLayout(t)
-	checkHistory(t, 1, false)
+	checkHistory(t, 1)
 }
 
-func TestHistoriesThatKeepTheNumbers(t *testing.T) {
-	for seed := range seeds.Range(1, 3) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkHistory(t, seed, true) })
-	}
-}
-
-func checkHistory(t *testing.T, seed uint64, keepsNumbers bool) {
-	const steps = 600
+func checkHistory(t *testing.T, seed uint64) {
+	const steps, mostChanges = 600, 5
 	type state struct{ A, B historyWorld }
 	setBlockBytes(t, []int{16, 256, 700}[seed%3])
 	s := newStoredReceiver[state](t, nil)
@@ -319,10 +310,6 @@ func checkHistory(t *testing.T, seed uint64, keepsNumbers bool) {
 	s.store()
 	h := history{Rand: rand.New(rand.NewPCG(seed, 0))}
 	want, patched := s.encodeAll(), 0
-	mostChanges, leastPatched := 5, steps/2
-	if keepsNumbers { // one change of a reference hides all other changes
-		mostChanges, leastPatched = 1, steps/8
-	}
 	for step := range steps {
 		var chosen []int
 		for range 1 + h.IntN(mostChanges) {
@@ -341,7 +328,6 @@ func checkHistory(t *testing.T, seed uint64, keepsNumbers bool) {
 		default:
 			want = s.encodeAll()
 		}
-		s.Tracker.KeepsNumbers = keepsNumbers
 		s.store()
 		patched += min(s.patched, 1)
 		if err := s.check(want); err != nil {
@@ -352,7 +338,7 @@ func checkHistory(t *testing.T, seed uint64, keepsNumbers bool) {
 			t.Fatalf("step %d with the changes %v: a further step without a change stores %d patches and %d units", step, chosen, s.patched, s.whole)
 		}
 	}
-	if patched < leastPatched {
+	if patched < steps/2 {
 		t.Errorf("only %d of %d steps have stored a patch", patched, steps)
 	}
 }

@@ -21,18 +21,16 @@ type patcher struct {
 
 	added     []codec.Object // the new objects
 	lostEdge  bool           // some object may have become unreachable
-	renumbers bool           // a complete encoding may give other numbers to the objects or types
 	wholeMaps int            // bytes of the maps whose changed entries could not be found
 }
 
 var (
 	errMostlyNew = errors.New("encoding the whole unit is cheaper than a patch")
 	errNoPatch   = errors.New("no patch can describe the change")
-	errRenumbers = errors.New("the patch would differ from a complete encoding")
 )
 
 // update returns the changes of the unit, and adapts the outline to them, except for its Data.
-func (o *outline) update(c codec.Codec, keepsNumbers bool) (revision, error) {
+func (o *outline) update(c codec.Codec) (revision, error) {
 	c.Limits = codec.WithDefaults(c.Limits)
 	p := patcher{outline: o, codec: c}
 	if !p.findStale() {
@@ -41,9 +39,6 @@ func (o *outline) update(c codec.Codec, keepsNumbers bool) (revision, error) {
 	err := p.rewriteStale()
 	if err == nil && p.lostEdge {
 		err = p.dropUnused()
-	}
-	if err == nil && keepsNumbers && (p.renumbers || len(p.added) > 0) {
-		err = errRenumbers
 	}
 	if err != nil {
 		return revision{}, err
@@ -311,23 +306,6 @@ func (p *patcher) replace(old, now []*piece) {
 	if !same && !p.lostEdge {
 		p.lostEdge = !keepsEdges(old, now)
 	}
-	if !same && !p.renumbers {
-		p.renumbers = !haveSameMentions(old, now)
-	}
-}
-
-// haveSameMentions reports whether two lists of pieces mention the same objects and types in the same order. A complete
-// encoding numbers both by their first mention.
-func haveSameMentions(old, now []*piece) bool {
-	mentions := func(pieces []*piece) (edges []edge, types []int) {
-		for _, x := range pieces {
-			edges, types = append(edges, x.edges...), append(types, x.types...)
-		}
-		return edges, types
-	}
-	oldEdges, oldTypes := mentions(old)
-	edges, types := mentions(now)
-	return slices.Equal(oldEdges, edges) && slices.Equal(oldTypes, types)
 }
 
 // takePatch returns the difference between Data and the present bytes. It moves all stretches to their places after the patch.

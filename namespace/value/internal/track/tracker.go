@@ -18,11 +18,6 @@ import (
 type Tracker struct {
 	// Notes gets the large variables that Encode has encoded as a whole.
 	Notes changes.Notes
-	// KeepsNumbers makes Encode refuse a patch that would number the objects or types unlike a complete encoding.
-	KeepsNumbers bool
-
-	// Deprecated: the tracker finds the writes to maps by itself, and ignores this field.
-	Journal *changes.Journal
 
 	outlines map[string]*outline // by each of their names
 }
@@ -186,17 +181,14 @@ func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped cau
 		updated[o] = true
 		r, err := revision{}, errMostlyNew
 		if len(o.rootsAmong(roots)) == len(o.Names) {
-			r, err = o.update(c, t.KeepsNumbers)
+			r, err = o.update(c)
 		}
 		if err == nil {
 			list = append(list, r)
 			continue
 		}
 		t.Forget(root.Name)
-		switch {
-		case errors.Is(err, errRenumbers):
-			reshaped.set(o.Names, changes.EarlierRelease)
-		case !errors.Is(err, errMostlyNew):
+		if !errors.Is(err, errMostlyNew) {
 			reshaped.set(o.Names, changes.Reshaped)
 		}
 	}
