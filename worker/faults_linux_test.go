@@ -17,8 +17,8 @@ func (m commandMachine) assignWithGrants(task string, w *api.Work, grants ...str
 	m.send(assign(&api.Assign{Task: task, Attempt: 1, Kind: string(kinds.Command), Order: m.nextOrder(), Work: encode(w), Grants: grants}))
 }
 
-// pauseBlamable is like assignWithGrants, for a script that keeps its files. It waits until the script pauses.
-func (m commandMachine) pauseBlamable(task, script string) {
+// pauseWithFiles is like assignWithGrants, for a script that keeps its files. It waits until the script pauses.
+func (m commandMachine) pauseWithFiles(task, script string) {
 	m.t.Helper()
 	gate := m.gates + "/" + task
 	m.must(syscall.Mkfifo(gate, 0o600))
@@ -69,9 +69,6 @@ func TestWorkerIsUnfitOnlyForCommandsThatCannotStart(t *testing.T) {
 	}
 	m.assignWithGrants("grant", &api.Work{Argv: []string{"true"}}, "grant:read:data")
 	m.wantEnding("grant", api.Ending_UNFIT, "cannot start the command on worker w1: the task needs grant:read:data")
-
-	m.send(assign(&api.Assign{Task: "level 3", Attempt: 1, Kind: string(kinds.Command), Order: m.nextOrder(), Work: encode(&api.Work{Argv: cases[0].argv})}))
-	m.wantEnding("level 3", api.Ending_FAILURE, cases[0].cause)
 }
 
 func TestCleanerSpoilsNoCommand(t *testing.T) {
@@ -92,7 +89,7 @@ func TestCleanerSpoilsNoCommand(t *testing.T) {
 		{"loses-output", `echo result >out; pause`, removeFiles},
 		{"fails", `echo input >in; pause; cat in`, removeAll},
 	} {
-		m.pauseBlamable(c.task, c.script)
+		m.pauseWithFiles(c.task, c.script)
 		m.must(c.clean())
 		m.open(c.task)
 		m.wantEnding(c.task, api.Ending_DISTURBED, "cannot finish the command: something on the machine has removed")
@@ -112,12 +109,12 @@ func TestSIGHUPDisturbsAndAStopReturns(t *testing.T) {
 			_ = p.Signal(syscall.SIGHUP) // it may have ended
 		}
 	}
-	m.pauseBlamable("first", `trap '' HUP; pause`)
+	m.pauseWithFiles("first", `trap '' HUP; pause`)
 	hangUp()
 	if c := m.wantEnding("first", api.Ending_DISTURBED, "SIGHUP"); strings.Contains(c.Cause, "w1") {
 		t.Errorf("the cause names the worker: %s", c.Cause)
 	}
-	m.pauseBlamable("second", `trap '' HUP; pause`)
+	m.pauseWithFiles("second", `trap '' HUP; pause`)
 	m.drain()
 	hangUp()
 	m.open("second")

@@ -76,7 +76,7 @@ func (m commandMachine) open(task string) {
 	}
 }
 
-// wantReturns waits for the end of the tasks, which must have no report.
+// wantReturns waits for the end of the tasks, which must go back to the farm without a result.
 func (m commandMachine) wantReturns(tasks ...string) {
 	m.t.Helper()
 	for _, task := range tasks {
@@ -84,8 +84,10 @@ func (m commandMachine) wantReturns(tasks ...string) {
 		m.await("the end of "+task, func() bool {
 			return slices.ContainsFunc(m.completes, reported) || slices.ContainsFunc(m.returns, func(r *api.AttemptRef) bool { return r.Task == task })
 		})
-		if all := m.soFar().completes; slices.ContainsFunc(all, reported) {
-			m.t.Errorf("%s has a report: %v", task, all[slices.IndexFunc(all, reported)])
+		for _, c := range m.soFar().completes {
+			if reported(c) && c.Ending != api.Ending_DISTURBED {
+				m.t.Errorf("%s has a result: %v", task, c)
+			}
 		}
 	}
 }

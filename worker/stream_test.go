@@ -250,14 +250,15 @@ func TestFairness(t *testing.T) {
 	}
 }
 
-// TestNoChildren checks that a worker returns its attempts if it cannot start children.
+// TestNoChildren checks that a worker gives its attempts back if it cannot start children.
 func TestNoChildren(t *testing.T) {
-	l := start(t, func(c *Setup) { c.Command = []string{"/bin/false"} })
-	l.send(l.inPrivate("a", "value 1"))
-	l.awaitReturn("a")
-	l2 := start(t, func(c *Setup) { c.Command = []string{"/nowhere"} })
-	l2.send(l2.inPrivate("a", "value 1"))
-	l2.awaitReturn("a")
+	for _, command := range []string{"/bin/false", "/nowhere"} {
+		l := start(t, func(c *Setup) { c.Command = []string{command} })
+		l.send(l.inPrivate("a", "value 1"))
+		if c := l.report("a", 1); c.Ending != api.Ending_DISTURBED && c.Ending != api.Ending_UNFIT {
+			t.Errorf("%s: the report is %v", command, c)
+		}
+	}
 }
 
 func TestNewChecksConfig(t *testing.T) {

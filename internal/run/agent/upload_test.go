@@ -233,7 +233,6 @@ func TestDownloadWaitsForTheFarm(t *testing.T) {
 		q := soon(t, store)
 		q.have(chunks[0].Hash, chunks[0].Bytes)
 		q.answer <- errors.New("the connection broke")
-		soon(t, store).answer <- nil // a new leader lacks the chunk
 		q = soon(t, store)
 		if !slices.Equal(q.hashes, m.Chunks[1:]) {
 			t.Fatalf("a request for %d chunks", len(q.hashes))
@@ -242,6 +241,12 @@ func TestDownloadWaitsForTheFarm(t *testing.T) {
 		q.answer <- nil
 		if err := soon(t, done); err != nil {
 			t.Fatal(err)
+		}
+
+		done = download(t.Context())
+		soon(t, store).answer <- nil // the leader lacks the chunks
+		if err := soon(t, done); !errors.Is(err, chunk.ErrMismatch) {
+			t.Errorf("without the chunks: %v", err)
 		}
 
 		ctx, cancel := context.WithCancel(t.Context())

@@ -327,7 +327,7 @@ func TestCheckOfSourceThatGivesNoAnswer(t *testing.T) {
 
 	m.checks <- syscall.EAGAIN
 	m.assign("fault", submit)
-	if in := m.await(ended); len(in.Returns) != 1 {
+	if in := m.await(ended); len(in.Completes) != 1 || in.Completes[0].Ending != api.Ending_DISTURBED {
 		t.Errorf("a fault of the worker: %v", in)
 	}
 }

@@ -35,7 +35,7 @@ func TestProgramThatCatchesTheSignalIsReturned(t *testing.T) {
 	pid := m.holdIn("function", &api.Work{Call: "Catch"})
 	m.signalWitness(syscall.SIGTERM)
 	m.must(syscall.Kill(pid, syscall.SIGTERM))
-	m.wantReturn()
+	m.wantFault(api.Ending_DISTURBED, "SIGTERM")
 	m.awaitDeath(pid)
 
 	pid = m.holdIn("main", &api.Work{Argv: []string{"catch"}})

@@ -51,12 +51,12 @@ func TestErrorsEndAnAttempt(t *testing.T) {
 		{TaskError{outcome.Stopped()}, api.Ending_STOPPED, 0},
 		{fmt.Errorf("files: %w", &workdir.TaskError{Err: errors.New("too many")}), api.Ending_FAILURE, 0},
 		{&workdir.TaskError{Err: errors.New("invalid"), Permanent: true}, api.Ending_PERMANENT, 0},
-		{err: syscall.ENOSPC, wait: faultDelay},
+		{syscall.ENOSPC, api.Ending_DISTURBED, faultDelay},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, began := begin(), time.Now()
 			report := r.ReportError(t.Context(), c.err, Blame(c.err))
-			if isFault := c.wait > 0; (report.Complete == nil) != isFault || report.GetEnding() != c.ending || time.Since(began) != c.wait {
+			if report.Complete == nil || report.GetEnding() != c.ending || time.Since(began) != c.wait {
 				t.Errorf("%v: %v after %v", c.err, report.Complete, time.Since(began))
 			}
 			if free := r.base.Budget.Free(); free != budgetBytes || report.Release != nil {

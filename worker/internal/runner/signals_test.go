@@ -102,7 +102,8 @@ func TestDisturbedAttemptIsReturnedAfterTheStop(t *testing.T) {
 			r, stop := beginInAgent(t)
 			defer time.AfterFunc(stopAfter, stop).Stop()
 			began := time.Now()
-			if report := r.ReportError(t.Context(), ErrSignalled, Blame(ErrSignalled)); report.Complete != nil || time.Since(began) != want {
+			report := r.ReportError(t.Context(), ErrSignalled, Blame(ErrSignalled))
+			if isReturned := report.Complete == nil; isReturned != (stopAfter < SignalWait) || time.Since(began) != want {
 				t.Errorf("%v after %v", report.Complete, time.Since(began))
 			}
 		})
