@@ -1,8 +1,11 @@
 package program_test
 
 import (
+	"archive/zip"
+	"bytes"
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,18 +13,13 @@ import (
 	"testing"
 
 	"farm/internal/run/program/gobuild"
-	"farm/internal/run/program/runtimesrc"
 )
 
 // buildAsStored returns a builder whose executables have the runtime of release 0.6, like those that farms have stored
 // since then. That runtime has methods, but knows neither drafts nor several objects in one process.
 func buildAsStored(t *testing.T) func(*gobuild.Package, context.Context, []string) ([]gobuild.Executable, error) {
 	return func(p *gobuild.Package, ctx context.Context, _ []string) ([]gobuild.Executable, error) {
-		archive, err := os.ReadFile("testdata/runtime-0.6.zip")
-		if err != nil {
-			return nil, err
-		}
-		files, err := runtimesrc.Archive(archive).Files("farm")
+		files, err := readRuntime("testdata/runtime-0.6.zip")
 		if err != nil {
 			return nil, err
 		}
@@ -54,4 +52,22 @@ func buildAsStored(t *testing.T) func(*gobuild.Package, context.Context, []strin
 		file, err := os.Open(filepath.Join(dir, "program"))
 		return []gobuild.Executable{{File: file}}, err
 	}
+}
+
+// readRuntime returns the files in an archive of package runtimesrc, for a module with the path "farm".
+func readRuntime(path string) (map[string][]byte, error) {
+	r, err := zip.OpenReader(path)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	files := map[string][]byte{}
+	for _, f := range r.File {
+		b, err := fs.ReadFile(r, f.Name)
+		if err != nil {
+			return nil, err
+		}
+		files[f.Name] = bytes.ReplaceAll(b, []byte("FARM_IMPORT_PATH"), []byte("farm"))
+	}
+	return files, nil
 }
