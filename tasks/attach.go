@@ -10,7 +10,6 @@ import (
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/feature"
-	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
@@ -70,35 +69,10 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 		return cargo.Attachments{}, err
 	}
 	content := t.content()
-	switch {
-	case msg.Id == "": // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
-	case t.callsDeployment(): // all workers for methods know attributes, and the role call could not ask
-		content.Attributes = true
-	default:
-		var err error
-		if content.Attributes, err = c.farm.Cargo.KeepsAttributes(ctx); err != nil {
-			return cargo.Attachments{}, err
-		}
-	}
-	a, err := c.farm.Cargo.Attachments(ctx, content)
-	if err == nil {
-		err = c.choosePlain(ctx, t, msg, &a)
-	}
+	content.Attributes = msg.Id != "" // a schedule has no ID. It must stay the same after a checkout of its files
+	a, err := content.Attachments(ctx)
 	a.AddTo(msg)
 	return a, err
-}
-
-// choosePlain gives the shared files of a task a twin if they need one.
-func (c *Client) choosePlain(ctx context.Context, t *Task, msg *api.Submit, a *cargo.Attachments) error {
-	if !a.HasAttributes() || t.Namespace != "" { // all workers for methods know attributes
-		return nil
-	}
-	demand := cargo.Demand{Kind: kinds.Of(msg.Kind, ""), Labels: t.Labels, Grants: t.Grants, CPUs: t.CPUs, Memory: t.Memory, Resources: t.Resources}
-	awaits, err := c.farm.Cargo.AwaitsWorkers(ctx, demand, cargo.SizeOf(a.Parcels))
-	if err != nil || !awaits {
-		return err
-	}
-	return a.AddPlain(ctx)
 }
 
 // doTask makes a call that contains msg, the submission of t.
@@ -115,9 +89,6 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 
 // doProgram makes a call that contains msg, which has the attachments a. p is their program, or nil.
 func (c *Client) doProgram(ctx context.Context, p *cargo.Program, a cargo.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
-	if p != nil && msg.Namespace != "" {
-		p = p.ForMethods()
-	}
 	err = p.OrReleased(ctx, func(p *cargo.Program) (err error) {
 		sent := a.With(p)
 		msg.Attached = sent.Message

@@ -154,7 +154,7 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 	msg.Id, msg.Needs = "", kinds.WithLevel(msg.Needs, feature.Methods.Level())
 	content := t.content()
 	content.Attributes = true // all workers for methods know them
-	a, err := c.farm.Cargo.Attachments(ctx, content)
+	a, err := content.Attachments(ctx)
 	a.AddTo(msg)
 	return msg, a.Parcels, err
 }

@@ -3,6 +3,7 @@ package cron
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -185,6 +186,9 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 	bar := work.ShowSending(a.io, conn)
 	i, err := conn.Schedule(ctx, o.schedule)
 	bar.End()
+	if errors.Is(err, tasks.ErrConflict) && !o.schedule.Replace {
+		return fmt.Errorf("%w; --replace replaces it", err)
+	}
 	if err != nil {
 		return err
 	}

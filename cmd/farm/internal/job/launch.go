@@ -94,19 +94,11 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 
 // prepare returns the map, and compares its inputs with an existing job if possible.
 func (o *jobOptions) prepare(ctx context.Context, conn *connect.Connection, inputs iter.Seq2[json.RawMessage, error], total int64) (*tasks.MapRun, error) {
-	if o.ID == "" {
-		return conn.Map(o.Map, inputs), nil
-	}
-	if total == 0 { // only inputs with a known number can be read again
-		return conn.Map(o.Map, o.streamAsStored(ctx, conn, inputs)), nil
-	}
 	run := conn.Map(o.Map, inputs)
-	err := run.Check(ctx)
-	if errors.Is(err, tasks.ErrConflict) {
-		if continued := o.continueAsStored(ctx, conn); continued != nil {
-			return continued, nil
-		}
+	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
+		return run, nil
 	}
+	err := run.Check(ctx)
 	if errors.Is(err, tasks.ErrConflict) && o.mayEditInputs() {
 		err = fmt.Errorf(`%w. If the job itself has changed these files, a new one would change them again: "farm job retry %s" continues it with its stored `+
 			`copies, and "farm job results --out-dir %s %[2]s" writes its files`, err, o.ID, o.outDir)

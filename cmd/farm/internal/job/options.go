@@ -130,9 +130,6 @@ func (o *jobOptions) kind() kinds.Name {
 
 // openInputs opens and checks the inputs.
 func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
-	if o.ID != "" {
-		o.inputs.keepOriginals()
-	}
 	if t := o.inputs.Type; t != nil && t.Tuple {
 		o.parameters = t.Names()
 	}

@@ -62,9 +62,6 @@ func (m *Plan) listFiles(ctx context.Context) (*InputFiles, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := m.farm.Cargo.CheckSize(ctx, p); err != nil {
-			return nil, err
-		}
 		var stored int64
 		if p != nil {
 			if key := hashOfNames(entries); !seen[key] {
@@ -148,27 +145,7 @@ func (m *Plan) chooseAttributes(ctx context.Context) error {
 	case err == nil:
 		m.Attributes = job.Spec.GetFileAttributes()
 	case errors.Is(err, conn.ErrNotFound):
-		m.Attributes, err = m.farm.Cargo.KeepsAttributes(ctx)
+		m.Attributes, err = true, nil
 	}
 	return err
-}
-
-// choosePlain decides whether to upload a second copy of each bundle for old workers. They cannot
-// run jobs with Reuse, so these need none.
-func (m *Plan) choosePlain(ctx context.Context) (err error) {
-	hasFiles := m.Listed != nil || len(m.Attachments.Shared) > 0 || m.OutDir != ""
-	if !m.Attributes || m.Reuse || !hasFiles {
-		return nil
-	}
-	bytes := cargo.SizeOf(m.Attachments.Parcels)
-	if m.Listed != nil {
-		bytes += m.Listed.Bytes
-	}
-	o := &m.Options
-	demand := cargo.Demand{Kind: m.Kind, Labels: o.Labels, Grants: m.Grants, CPUs: o.CPUs, Memory: o.Memory, Resources: o.Resources}
-	m.Plain, err = m.farm.Cargo.AwaitsWorkers(ctx, demand, bytes)
-	if err != nil || !m.Plain {
-		return err
-	}
-	return m.Attachments.AddPlain(ctx)
 }

@@ -43,7 +43,6 @@ type Plan struct {
 	Attachments  cargo.Attachments // of the job
 	Listed       *InputFiles       // nil without Map.InputFiles
 	Attributes   bool              // the files keep their modes and the order of their times
-	Plain        bool              // the bundles get plain twins
 }
 
 // Map checks a map that is about to start.
@@ -61,7 +60,7 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	if err := m.checkSpace(ctx); err != nil {
 		return nil, err
 	}
-	return m, m.choosePlain(ctx)
+	return m, nil
 }
 
 // Description is like Map for a map that is only compared with its job. So it neither refuses the code nor asks for space.
@@ -108,7 +107,7 @@ func (m *Plan) load(ctx context.Context) error {
 			return err
 		}
 	}
-	if m.Attachments, err = m.farm.Cargo.Attachments(ctx, content); err != nil || m.InputFiles == nil {
+	if m.Attachments, err = content.Attachments(ctx); err != nil || m.InputFiles == nil {
 		return err
 	}
 	m.Listed, err = m.listFiles(ctx)

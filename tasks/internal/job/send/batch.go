@@ -157,14 +157,14 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 		return nil, err
 	}
 	msg.Awaited = !b.plan.Detached || awaited.In(ctx)
-	b.plan.Attachments.AskForAttributes(msg, b.sharedHasTwin)
+	b.plan.Attachments.AskForAttributes(msg)
 	cargo.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {
 		if err := b.folders.addTo(msg, b.plan.Template, b.batch[0]); err != nil {
 			return nil, err
 		}
 	}
-	if len(msg.Work.Folders) > 0 && !b.plan.Plain {
+	if len(msg.Work.Folders) > 0 {
 		cargo.NeedAttributes(msg)
 	}
 	if b.folderNeed != "" {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"farm/internal/taskopts"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
@@ -41,20 +43,19 @@ type Job struct {
 	run  string // tells this map from others that continue the job; empty before Open
 
 	// Open sets these fields.
-	opened        record.Job        // the job at that time; it has tasks if this map continues an earlier one
-	resumed       bool              // the job was cancelled, and this map has resumed it
-	received      []*api.InputRange // inputs that the job had, if it knows them
-	keptSettings  []string          // see api.Job.KeptSettings
-	sharedHasTwin bool              // the farm has the shared files also without attributes
-	here          *api.Here         // with Map.Here
-	folderNeed    string            // likewise
-	farmHasTerms  bool              // the work can be reused, and the farm has feature.NamedFiles
-	finder        *named.Finder     // nil unless the work is a command from this machine
-	change        string            // a sentence about a named file that has changed since an input has succeeded
-	visit         *named.Visit      // can be nil
-	earlier       earlierTasks      // those that have written a file which all inputs name
-	knownInputs   atomic.Uint64     // number of the inputs that have succeeded among earlier
-	replaced      string            // see named.Visit.Replaced
+	opened       record.Job        // the job at that time; it has tasks if this map continues an earlier one
+	resumed      bool              // the job was cancelled, and this map has resumed it
+	received     []*api.InputRange // inputs that the job had, if it knows them
+	keptSettings []string          // see api.Job.KeptSettings
+	here         *api.Here         // with Map.Here
+	folderNeed   string            // likewise
+	farmHasTerms bool              // the work can be reused, and the farm has feature.NamedFiles
+	finder       *named.Finder     // nil unless the work is a command from this machine
+	change       string            // a sentence about a named file that has changed since an input has succeeded
+	visit        *named.Visit      // can be nil
+	earlier      earlierTasks      // those that have written a file which all inputs name
+	knownInputs  atomic.Uint64     // number of the inputs that have succeeded among earlier
+	replaced     string            // see named.Visit.Replaced
 
 	folderDoubts []string // LeaveFolder sets them
 
@@ -128,15 +129,27 @@ func (j *Job) open(ctx context.Context) (err error) {
 			return err
 		})
 	}
+	if j.plan.Program != nil && wording.IsUsedID(err) {
+		return fmt.Errorf("%w. %s", err, j.adviceForOtherProgram(ctx))
+	}
 	if err != nil {
 		return err
 	}
 	j.keptSettings = j.opened.KeptSettings
-	j.sharedHasTwin = j.opened.Spec.GetAttached().GetPlainShared() != nil
 	if err := j.prepareReuse(ctx); err != nil {
 		return err
 	}
 	return j.checkReceived(ctx)
+}
+
+// adviceForOtherProgram returns the way on for a job whose program the map does not have. That happens to the same
+// source if a release before the last one has built the program.
+func (j *Job) adviceForOtherProgram(ctx context.Context) string {
+	if job, err := j.farm.Job(ctx, j.plan.ID); err == nil && job.Incomplete != "" {
+		return fmt.Sprintf(`"farm job retry" cannot continue the job, which lacks the end of its input: "farm job results %s" prints its results, `+
+			"and a new job can take the other inputs", j.plan.ID)
+	}
+	return fmt.Sprintf(`"farm job retry %s" continues the job with its stored program, also if an earlier release has built that`, j.plan.ID)
 }
 
 // checkReceived asks which inputs the job has received, if it knows them. It returns ErrConflict if farm no longer has

@@ -37,14 +37,7 @@ type Reader struct {
 	Paths   []string // "-" is standard input
 	Preview bool
 
-	// Converted, if set, gets the position of each JSON record that the reader converts in data that can be read only once,
-	// and the record without this conversion. The call precedes the record, and comes from another goroutine.
-	Converted func(position int64, original json.RawMessage)
-
 	isArgument bool // the input is one JSON value from the command line
-
-	streaming bool  // the data can be read only once
-	position  int64 // of its next record
 
 	expanded bool // paths has no patterns
 	SawTable bool // a file had rows or lines of text, not JSON
@@ -86,7 +79,6 @@ func (o *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 		return in, err
 	}
 	if !regular {
-		o.streaming = true
 		return Inputs{Lines: untilDone(ctx, o.Records(true))}, nil
 	}
 	var kept keptRecords
@@ -193,21 +185,10 @@ func (o *Reader) fileRecords(path string, tell bool, yield func(json.RawMessage,
 			return false
 		}
 		read++
-		if o.streaming {
-			o.passOriginal(r)
-		}
 		if !yield(rec.JSON, nil) {
 			return false
 		}
 	}
-}
-
-// passOriginal counts the last record of a file, and calls Converted for it if necessary.
-func (o *Reader) passOriginal(r *records.Reader) {
-	if original := r.Original(); original != nil && o.Converted != nil {
-		o.Converted(o.position, original)
-	}
-	o.position++
 }
 
 // tellRule prints a rule for the first file that has it.
