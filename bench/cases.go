@@ -59,11 +59,11 @@ const handlerSlots = 64
 // handler starts a worker whose handler returns its input plus one. It checks each answer.
 func handler(ctx context.Context, c *tasks.Client) (asyncCall, func(context.Context) error, error) {
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "next", func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
+	tasks.Declare[int64, int64]("next", tasks.Task{}).Handle(mux, func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
 	serving, stop := context.WithCancel(ctx)
 	served := make(chan error, 1)
 	go func() { served <- c.Serve(serving, mux, tasks.WorkerOptions{Slots: handlerSlots}) }()
-	if _, err := tasks.Call[int64](ctx, c, "next", 1, tasks.Task{}); err != nil { // waits for the worker
+	if _, err := tasks.Declare[int, int64]("next", tasks.Task{}).Call(ctx, c, 1); err != nil { // waits for the worker
 		stop()
 		return nil, nil, errors.Join(err, <-served)
 	}

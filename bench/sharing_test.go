@@ -76,7 +76,7 @@ func measureSharing(b *testing.B, client *tasks.Client, loop string, priority in
 	_, err := client.Map(m, tasks.Values(make([]int, 100))).Submit(b.Context())
 	noError(b, err)
 	job := func() *tasks.Job {
-		j, err := client.Job(b.Context(), m.ID)
+		j, err := client.JobHandle(m.ID).Get(b.Context())
 		noError(b, err)
 		return j
 	}
@@ -93,7 +93,7 @@ func measureSharing(b *testing.B, client *tasks.Client, loop string, priority in
 	b.ReportMetric(beside/alone, "loop/alone")
 	b.ReportMetric(slots/sharingWorkers, "map/alone")
 
-	_, err = client.CancelJob(b.Context(), m.ID)
+	_, err = client.JobHandle(m.ID).Cancel(b.Context())
 	noError(b, err)
 	_, err = client.StopLoop(b.Context(), loop)
 	noError(b, err)

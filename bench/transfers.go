@@ -32,7 +32,7 @@ func transfers(accounts int) func(context.Context, *tasks.Client) (asyncCall, fu
 		}
 		check := func(ctx context.Context) error {
 			for _, key := range []string{"Sent", "Received"} {
-				values, err := tasks.Pull[int64](ctx, c.View(names...), key)
+				values, err := tasks.DeclareVar[int64](key).Pull(ctx, c.View(names...))
 				if err != nil {
 					return err
 				}

@@ -101,7 +101,7 @@ func (f *fleet) dial(ctx context.Context) (*tasks.Client, error) {
 // connect starts all workers at once.
 func (f *fleet) connect(ctx context.Context, o *Settings, r *WorkersResult) error {
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "nap", func(attempt context.Context, number int) (int, error) {
+	nap.Handle(mux, func(attempt context.Context, number int) (int, error) {
 		f.mu.Lock()
 		f.starts, f.started[number] = append(f.starts, time.Now()), true
 		f.mu.Unlock()
@@ -195,15 +195,18 @@ func (f *fleet) busy(ctx context.Context, o *Settings, r *WorkersResult) error {
 	return nil
 }
 
+// nap is the handler of the workers. Its input is the number of the task.
+var nap = tasks.Declare[int, int]("nap", tasks.Task{})
+
 // feed keeps two tasks waiting for each worker until ctx ends.
 func (f *fleet) feed(ctx context.Context) error {
 	for submitted := 0; ; {
-		inputs := make([]int, min(max(f.tasksStarted()+2*f.size-submitted, 0), submitBatch))
+		inputs := make([]tasks.Task, min(max(f.tasksStarted()+2*f.size-submitted, 0), submitBatch))
 		for i := range inputs {
-			inputs[i] = submitted + i
+			inputs[i] = nap.Task(submitted + i)
 		}
 		submitted += len(inputs)
-		_, err := tasks.SubmitMany(ctx, f.client, "nap", inputs, tasks.Task{})
+		_, err := f.client.SubmitMany(ctx, inputs)
 		if err == nil && len(inputs) < submitBatch {
 			err = sleep(ctx, pollInterval)
 		}

@@ -3,7 +3,6 @@ package dashboard
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -148,10 +147,7 @@ func queuedTimers(ctx context.Context, c *tasks.Client, f tasks.Filter) (int, er
 		return 0, nil
 	}
 	n, err := c.Count(ctx, f, "")
-	switch {
-	case errors.Is(err, tasks.ErrInvalid): // lower feature levels lack this filter
-		return 0, nil
-	case err != nil:
+	if err != nil {
 		return 0, err
 	}
 	return n.Tasks, nil

@@ -22,7 +22,7 @@ func deploymentsPage(ctx context.Context, v *visit) (*screen, error) {
 type deploymentData struct {
 	*tasks.DeploymentInfo
 	Versions []*tasks.DeploymentInfo
-	Calls    *tasks.CallCounts // nil if the leader is too old
+	Calls    *tasks.CallCounts // nil if the deployment has just been removed
 }
 
 func deploymentPage(ctx context.Context, v *visit) (*screen, error) {

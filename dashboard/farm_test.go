@@ -108,18 +108,18 @@ func sharedFarm(t testing.TB) *sampleFarm {
 
 func (f *sampleFarm) handlers() *tasks.Mux {
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "resize", func(_ context.Context, n int) (int, error) { return n, nil })
-	tasks.HandleFunc(mux, "send", func(ctx context.Context, problem string) error {
+	tasks.Declare[int, int]("resize", tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) { return n, nil })
+	tasks.Declare[string, struct{}]("send", tasks.Task{}).Handle(mux, func(ctx context.Context, problem string) (struct{}, error) {
 		tasks.FromContext(ctx).Log("connecting to the mail server\n%s", problem)
-		return errors.New(problem)
+		return struct{}{}, errors.New(problem)
 	})
-	tasks.HandleFunc(mux, "export", func(ctx context.Context, _ int) error {
+	tasks.Declare[int, struct{}]("export", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 		for {
 			select {
 			case line := <-f.lines:
 				tasks.FromContext(ctx).Log("%s", line)
 			case <-ctx.Done():
-				return ctx.Err()
+				return struct{}{}, ctx.Err()
 			}
 		}
 	})
@@ -129,7 +129,13 @@ func (f *sampleFarm) handlers() *tasks.Mux {
 // fail makes n tasks fail with a message. It polls, so that they stay unheard.
 func (f *sampleFarm) fail(t testing.TB, n int, message string, options tasks.Task) {
 	t.Helper()
-	for _, task := range must(tasks.SubmitMany(t.Context(), f.Client, "send", slices.Repeat([]string{message}, n), options))(t) {
+	list := slices.Repeat([]tasks.Task{tasks.Declare[string, struct{}]("send", tasks.Task{}).With(options).Task(message)}, n)
+	for i := range list {
+		if options.ID != "" {
+			list[i].ID = fmt.Sprint(options.ID, "-", i)
+		}
+	}
+	for _, task := range must(f.Client.SubmitMany(t.Context(), list))(t) {
 		for !must(task.Get(t.Context()))(t).State.Final() {
 			time.Sleep(5 * time.Millisecond)
 		}
@@ -138,8 +144,9 @@ func (f *sampleFarm) fail(t testing.TB, n int, message string, options tasks.Tas
 
 // submit submits n calls of a handler, and waits for their ends if wait is set.
 func (f *sampleFarm) submit(t testing.TB, n int, handler, queue string, wait bool) {
-	for batch := range slices.Chunk(make([]int, n), 5000) {
-		list := must(tasks.SubmitMany(t.Context(), f.Client, handler, batch, tasks.Task{Queue: queue}))(t)
+	task := tasks.Declare[int, any](handler, tasks.Task{Queue: queue}).Task(0)
+	for batch := range slices.Chunk(slices.Repeat([]tasks.Task{task}, n), 5000) {
+		list := must(f.Client.SubmitMany(t.Context(), batch))(t)
 		if wait {
 			must(list[len(list)-1].Wait(t.Context()))(t)
 		}
@@ -193,7 +200,7 @@ func (f *sampleFarm) addCells(t testing.TB) {
 		inputs[i] = i
 	}
 	must(f.Map(tasks.Map{ID: "sweep", Source: sweepSource, Call: "Simulate", Chunk: 1}, tasks.Values(inputs)).Submit(t.Context()))(t)
-	must(f.WaitJob(t.Context(), "sweep"))(t)
+	must(f.JobHandle("sweep").Wait(t.Context()))(t)
 }
 
 // addFolds adds a job that succeeds, one that a failure stops, and one whose fold fails.
@@ -204,7 +211,7 @@ func Add(n int) int { if n < 0 { panic("negative") }; total += n; return total }
 	for id, inputs := range map[string][]int{"prices": {1, 2, 3}, "stopped-prices": {1, 0, 3}, "unfolded-prices": {1, -2, 3}} {
 		m := tasks.Map{ID: id, Source: source, Call: "Price", FoldNamespace: id, FoldCall: "Add", StopAfter: 1, Chunk: 3}
 		must(f.Map(m, tasks.Values(inputs)).Submit(t.Context()))(t)
-		must(f.WaitJob(t.Context(), id))(t)
+		must(f.JobHandle(id).Wait(t.Context()))(t)
 	}
 }
 

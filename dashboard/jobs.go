@@ -34,7 +34,7 @@ func newJobRow(j *tasks.Job, now time.Time) jobRow {
 	switch {
 	case j.Rate > 0:
 		r.Speed = shortNumber(j.Rate)
-	case r.Complete > 0 && r.Elapsed > 0: // the farm is below feature level 4
+	case r.Complete > 0 && r.Elapsed > 0: // a job of an early release has no rate
 		r.Speed = shortNumber(float64(r.Complete) / r.Elapsed.Seconds())
 	}
 	return r

@@ -13,7 +13,7 @@ func TestIncompleteJobSaysSo(t *testing.T) {
 	f := sharedFarm(t)
 	id := must(f.OpenJob(t.Context(), tasks.JobSpec{}))(t)
 	must(f.Submit(t.Context(), tasks.Task{Job: id, Source: "1", Labels: map[string]string{"no": "worker"}}))(t)
-	must(f.CancelJob(t.Context(), id))(t)
+	must(f.JobHandle(id).Cancel(t.Context()))(t)
 	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleAdmin})
 	u := f.signIn(t, token)
 	for _, path := range []string{"job?id=" + id, "jobs"} {
@@ -30,7 +30,7 @@ func TestPagesShowCommands(t *testing.T) {
 	m := tasks.Map{ID: id, Command: []string{"grep", "<b>", "{}"}, Env: map[string]string{"KEY": "hidden"}, Files: map[string][]byte{"a": {1}},
 		KeepFiles: true, Grants: []string{"read:nowhere"}}
 	must(f.Map(m, tasks.Values([]string{"first"})).Submit(t.Context()))(t)
-	defer f.CancelJob(t.Context(), id)
+	defer f.JobHandle(id).Cancel(t.Context())
 	token, _ := f.newToken(t, tasks.TokenOptions{})
 	u := f.signIn(t, token)
 	for path, texts := range map[string][]string{
@@ -76,7 +76,7 @@ func TestPagesShowTheVerdict(t *testing.T) {
 	f := sharedFarm(t)
 	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleRead})
 	u := f.signIn(t, token)
-	owner := must(f.Job(t.Context(), "prices"))(t).By
+	owner := must(f.JobHandle("prices").Get(t.Context()))(t).By
 	for id, texts := range map[string][]string{
 		"prices":          {`"state succeeded"`, "<code>Price</code>", "<dd>" + owner + "</dd>", "<h2>Total</h2>", ">22000000<"},
 		"stopped-prices":  {`"state failed"`, `class="banner failed"`, "Incomplete total", ">12000000<"},
@@ -102,7 +102,7 @@ func TestDownloadOfResults(t *testing.T) {
 	id := tasks.NewID()
 	m := tasks.Map{ID: id, Source: `func F(s string) string { return "<b>" + s }`, Call: "F"}
 	must(f.Map(m, tasks.Values([]string{"a", "b"})).Submit(t.Context()))(t)
-	must(f.WaitJob(t.Context(), id))(t)
+	must(f.JobHandle(id).Wait(t.Context()))(t)
 	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleRead})
 	u := f.signIn(t, token)
 	r := u.send(http.MethodGet, "job-results?id="+id, nil)

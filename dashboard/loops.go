@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"html/template"
 	"math"
@@ -115,9 +114,6 @@ func chartOfRounds(values []tasks.LoopValue, width int) template.HTML {
 func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, error) {
 	var b strings.Builder
 	for t, err := range c.LoopOutput(ctx, id, tasks.LoopOutputOptions{Last: loopTexts}) {
-		if errors.Is(err, tasks.ErrInvalid) { // the feature level is too low
-			return "", nil
-		}
 		if err != nil {
 			return "", err
 		}

@@ -56,7 +56,7 @@ type namespaceData struct {
 	Declarations string
 	History      []versionRow
 	Cells        []*notebookCell
-	Activity     *tasks.NamespaceActivity // nil if the leader is too old
+	Activity     *tasks.NamespaceActivity
 }
 
 // IsObject reports whether the page is about methods rather than cells.
@@ -86,7 +86,7 @@ func namespacePage(ctx context.Context, v *visit) (*screen, error) {
 		func() error { return optional(d.loadHistory(ctx, ns)) },
 		func() (err error) {
 			d.Activity, err = ns.Activity(ctx)
-			return optional(err)
+			return err
 		},
 		func() (err error) {
 			d.Cells, err = v.notebook(ctx, d.Name)

@@ -51,8 +51,6 @@ func newClusterHealth(s *tasks.Status, leaderless bool) *clusterHealth {
 	if leaderless {
 		h.Problems = slices.Insert(h.Problems, 0, tasks.Problem{Kind: "node", Message: "no leader answers, so no task can start or end", Remedy: "Start a majority of the nodes, and see: farm node list"})
 		h.Workers = nil // only the leader knows their state
-	} else if !s.Examined {
-		h.Problems = append(h.Problems, tasks.Problem{Kind: "node", Message: "the leader runs an older version of farm", Remedy: "Upgrade all nodes to see all problems: farm node list"})
 	}
 	var newest uint64
 	for _, n := range s.Nodes {

@@ -24,7 +24,7 @@ type Order struct{ Status string }
 func (o *Order) Place() {
 	fmt.Println("placed")
 	o.Status = "reserving"
-	farm.SendWith(farm.Task{ID: "reserve", Namespace: "order-stock", Call: "Order.Reserve", Delay: -time.Second}, farm.Needs{})
+	farm.To("order-stock").With(farm.Task{ID: "reserve", Delay: -time.Second}).Send("Order.Reserve")
 	farm.To(farm.Namespace()).Named("reminder").After(time.Hour).Send((*Order).Remind)
 }
 

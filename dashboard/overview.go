@@ -3,7 +3,6 @@ package dashboard
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,7 +16,7 @@ const overviewWorkers = 12
 type overviewData struct {
 	Health    *clusterHealth
 	Workers   []tasks.WorkerStatus
-	Summary   *tasks.Overview // nil if the farm cannot provide it
+	Summary   *tasks.Overview
 	Queues    paged[queueRow]
 	Jobs      []jobRow // the newest unfinished ones
 	MoreJobs  bool
@@ -91,9 +90,7 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	d.Loops = loops[:min(len(loops), PageRows)]
 	d.MoreLoops = len(loops) - len(d.Loops)
 	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return s, nil
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	queues := make([]queueRow, len(d.Summary.Queues))

@@ -20,7 +20,7 @@ func TestRemedyLinksToItsListAndKeepsFlagsWhole(t *testing.T) {
 			`<span>task</span> <span>list</span> <span>--state failed</span> <span>--queue a</span></code></a>`,
 		"See: farm job show a/b":           `<a href="job?id=a%2Fb">`,
 		"To continue: farm queue resume a": `To continue:</span> <code class="parts">`,
-		`an old leader says "farm status"`: `An old leader says &#34;farm status&#34;.`,
+		`only words name "farm status"`:    `Only words name &#34;farm status&#34;.`,
 	} {
 		if got := renderPart(t, "overview", "problems", []tasks.Problem{{Message: "x", Remedy: remedy}}); !strings.Contains(got, want) {
 			t.Errorf("%s\nhas no %s", got, want)

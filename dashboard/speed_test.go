@@ -101,7 +101,7 @@ func (f *sampleFarm) callsPerSecond(b *testing.B) float64 {
 	start := time.Now()
 	caller := func() (err error) {
 		for ; err == nil && time.Since(start) < *roundTime; calls.Add(1) {
-			_, err = tasks.Call[int](b.Context(), f.Client, "resize", 1, tasks.Task{Queue: "images"})
+			_, err = tasks.Declare[int, int]("resize", tasks.Task{Queue: "images"}).Call(b.Context(), f.Client, 1)
 		}
 		return err
 	}

@@ -142,7 +142,7 @@ func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error)
 
 // optional returns nil if err means that the farm does not have a part of a page.
 func optional(err error) error {
-	if errors.Is(err, tasks.ErrNotFound) || errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, tasks.ErrNotFound) {
 		return nil
 	}
 	return err

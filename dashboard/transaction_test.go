@@ -76,17 +76,17 @@ func TestConflictInALargeTransaction(t *testing.T) {
 	}
 	interfere := sync.OnceValue(func() error { return f.Namespace(names[0]).Set(t.Context(), "N", 7) })
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "count", func(ctx context.Context, _ int) (err error) {
+	tasks.Declare[int, struct{}]("count", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (_ struct{}, err error) {
 		tx := tasks.FromContext(ctx).Tx(ctx)
 		for _, name := range names {
 			var n int
 			err = errors.Join(err, tx.Namespace(name).Get("N", &n))
 			err = errors.Join(err, tx.Namespace(name).Set("N", n+1))
 		}
-		return errors.Join(err, interfere())
+		return struct{}{}, errors.Join(err, interfere())
 	})
 	go f.Serve(t.Context(), mux, tasks.WorkerOptions{Slots: 1})
-	must(must(tasks.Submit(t.Context(), f.Client, "count", 0, tasks.Task{ID: id, Queue: id}))(t).Wait(t.Context()))(t)
+	must(must(tasks.Declare[int, any]("count", tasks.Task{}).With(tasks.Task{ID: id, Queue: id}).Submit(t.Context(), f.Client, 0))(t).Wait(t.Context()))(t)
 	u := f.signIn(t, f.nodes.Token())
 	u.expect("task?id="+id, "Attempt 1: rerun", "namespace "+names[0]+" had changed", "<code>N</code>", "Not examined: 1 further import.")
 	u.expect("stream?queue="+id, `<rect class="void"`, "blocked or rerun")

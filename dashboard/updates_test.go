@@ -28,7 +28,7 @@ func TestUpdatesDoNotMoveRows(t *testing.T) {
 
 func TestLiveOutputKeepsTheSelection(t *testing.T) {
 	b, f := newTab(t)
-	task := must(tasks.Submit(t.Context(), f.Client, "export", 0, tasks.Task{}))(t)
+	task := must(tasks.Declare[int, any]("export", tasks.Task{}).Submit(t.Context(), f.Client, 0))(t)
 	f.lines <- "first line"
 	b.open("task?id=" + task.ID)
 	b.see("#log", "first line")

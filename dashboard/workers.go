@@ -61,8 +61,8 @@ func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
 
 type workerRow struct{ *tasks.WorkerStatus }
 
-// Measured reports whether the use of the worker is known. A worker with handlers does not measure it. One that
-// offers nothing may be of an earlier release, which does not either.
+// Measured reports whether the use of the worker is known. A worker with handlers does not measure it,
+// and neither does one that offers nothing.
 func (w workerRow) Measured() bool {
 	return w.UsedCPUs > 0 || w.UsedMemory > 0 || w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
 }

@@ -32,7 +32,7 @@ func TestUsageOfTasksAndJobs(t *testing.T) {
 	if *screenshots != "" {
 		b.audit("task-usage")
 	}
-	job := must(f.Job(t.Context(), "sweep"))(t)
+	job := must(f.JobHandle("sweep").Get(t.Context()))(t)
 	b.open("job?id=sweep")
 	b.see("#peak", byteSize(job.PeakMemory))
 	b.see("#cpu", processorTime(job.CPUSeconds))
@@ -64,9 +64,9 @@ func TestManyWorkers(t *testing.T) {
 		await(before)
 	}()
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "train", func(ctx context.Context, _ int) error {
+	tasks.Declare[int, struct{}]("train", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 		<-ctx.Done()
-		return ctx.Err()
+		return struct{}{}, ctx.Err()
 	})
 	for i := range *manyWorkers {
 		o := tasks.WorkerOptions{Name: fmt.Sprintf("lab-%04d", i), Slots: 16, CPUs: 16, Memory: 64 << 30, DrainTimeout: time.Millisecond}

@@ -2,14 +2,12 @@ package tasks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
 )
@@ -38,8 +36,7 @@ func (a *NamespaceActivity) IsObject() bool {
 	return a.Deployment != "" || slices.ContainsFunc(listed, func(t *Info) bool { return t.Method != "" })
 }
 
-// Activity returns the timers, calls and failed messages of the namespace, even if it has no content. Errors include
-// errors.ErrUnsupported if the leader runs an older version of farm.
+// Activity returns the timers, calls and failed messages of the namespace, even if it has no content.
 func (n *Namespace) Activity(ctx context.Context) (*NamespaceActivity, error) {
 	if err := n.check(); err != nil {
 		return nil, err
@@ -48,7 +45,7 @@ func (n *Namespace) Activity(ctx context.Context) (*NamespaceActivity, error) {
 }
 
 func (n *Namespace) activity(ctx context.Context, q *api.GetActivity) (*NamespaceActivity, error) {
-	r, err := n.c.conn.Inspect(ctx, &api.Call{Stale: n.stale, Op: &api.Call_GetActivity{GetActivity: q}})
+	r, err := n.c.conn.Do(ctx, &api.Call{Stale: n.stale, Op: &api.Call_GetActivity{GetActivity: q}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("activity of %s: %w", n.name, err)
 	}
@@ -75,13 +72,11 @@ func (a *NamespaceActivity) timerList() string {
 // timersForRemark returns the timers and open requests after a request that has succeeded. An error must not look like the failure of that request.
 func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
 	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
-	if err == nil {
-		return a
-	}
-	if !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		tellOrWarn(ctx, "cannot look for timers: %v", err)
+		return &NamespaceActivity{}
 	}
-	return &NamespaceActivity{}
+	return a
 }
 
 func (n *Namespace) remarkOnExport(ctx context.Context) {
@@ -113,15 +108,12 @@ func tellOrWarn(ctx context.Context, format string, args ...any) {
 	}
 }
 
-// checkMethodFilter checks Filter.Method. An older node would ignore it, and select the calls of all methods.
-func (c *Client) checkMethodFilter(ctx context.Context, method string) error {
-	switch {
-	case method == "":
-		return nil
-	case kinds.ReceiverOf(method) == "" || strings.ContainsAny(method, "*?, "):
+// checkMethodFilter checks Filter.Method.
+func checkMethodFilter(method string) error {
+	if method != "" && (kinds.ReceiverOf(method) == "" || strings.ContainsAny(method, "*?, ")) {
 		return fmt.Errorf("%w: %.200q is not the name of one method with its type, such as Account.Deposit", ErrInvalid, method)
 	}
-	return c.conn.Require(ctx, feature.MethodFilter)
+	return nil
 }
 
 // CallCounts has the figures of a deployment for about the last hour. Of the time before its start, the leader knows only the calls
@@ -140,10 +132,9 @@ type MethodCounts struct {
 	Mean, Longest time.Duration // of an attempt; 0 if that is not known
 }
 
-// CountCalls returns the recent figures of the deployments that a pattern includes. Errors include errors.ErrUnsupported if the
-// leader runs an older version of farm.
+// CountCalls returns the recent figures of the deployments that a pattern includes.
 func (c *Client) CountCalls(ctx context.Context, pattern string) (*CallCounts, error) {
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("calls of %s: %w", pattern, err)
 	}

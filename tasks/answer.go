@@ -11,7 +11,6 @@ import (
 	"farm/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/caution"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
@@ -29,35 +28,6 @@ const (
 
 // isPartOfFailed reports whether the state of a filter selects only some of the failed tasks.
 func (s State) isPartOfFailed() bool { return s == Unheard || s == Unconfirmed }
-
-// searchUnheardAmongFailed answers a search for Unheard with a leader that lacks this state. Such a leader does not say who has
-// heard a failure, so all calls of methods are left out, except for messages and timers.
-func (c *Client) searchUnheardAmongFailed(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
-	hasCallers, err := c.conn.Has(ctx, feature.Deployments)
-	if err != nil {
-		return nil, err
-	}
-	q.List.State = string(Failed)
-	if !hasCallers {
-		return c.askIndex(ctx, q)
-	}
-	if q.Count {
-		q.Count, q.List.Limit = false, maxPage
-	}
-	page, err := c.askIndex(ctx, q)
-	if err != nil || page == nil {
-		return nil, err
-	}
-	failed := len(page.Tasks)
-	page.Tasks = slices.DeleteFunc(page.Tasks, func(t *api.Task) bool {
-		return t.Kind == string(kinds.Program) && t.Namespace != "" && t.Parent == ""
-	})
-	if len(page.Tasks) < failed {
-		warnOnce("the leader runs an older version, so the state unheard leaves out all methods that clients or schedules have called")
-	}
-	page.Count, page.Examined = uint64(len(page.Tasks)), max(page.Examined, uint64(failed))
-	return page, nil
-}
 
 // RetriedAnswers counts the tasks of a selection for which Info.Heard is true.
 type RetriedAnswers struct {
@@ -113,8 +83,6 @@ func (c *Client) selectForRetry(ctx context.Context, f Filter, counts *RetriedAn
 	var leftOut caution.Tally
 	for _, t := range all {
 		switch {
-		case sparesCautions && t.isUnexamined:
-			return nil, errNoCautions
 		case t.final: // the farm would refuse it
 			counts.Final++
 		case sparesCautions && len(t.cautions) > 0:
@@ -132,14 +100,11 @@ func (c *Client) selectForRetry(ctx context.Context, f Filter, counts *RetriedAn
 // Detach tells the farm that this client has stopped waiting for the call of a deployed method. The call continues, and its
 // error will be Unconfirmed, so that an operator sees it. Run does that in the background when its context ends.
 //
-// Detach does nothing for finished calls and other tasks, or below feature level 8.
+// Detach does nothing for finished calls and other tasks.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) Detach(ctx context.Context, id string) error {
-	known, err := c.conn.SeemsToHave(ctx, feature.FinalAnswers)
-	if known {
-		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_Detach{Detach: &api.Detach{Id: id}}}, false)
-	}
+	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Detach{Detach: &api.Detach{Id: id}}}, false)
 	if err != nil {
 		return fmt.Errorf("detach from %s: %w", id, err)
 	}
@@ -169,12 +134,8 @@ func (c *Client) reportHeard(ctx context.Context, t *api.Task) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, hearTimeout)
 	defer cancel()
-	known, err := c.conn.SeemsToHave(ctx, feature.Sources)
-	if known {
-		var r *api.Reply
-		r, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_Hear{Hear: &api.Hear{Id: t.Id, Order: t.Order}}}, false)
-		t.Heard = r.GetTask().GetHeard()
-	}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Hear{Hear: &api.Hear{Id: t.Id, Order: t.Order}}}, false)
+	t.Heard = r.GetTask().GetHeard()
 	if err != nil && !errors.Is(err, ErrDenied) { // a token that only reads cannot repeat the work
 		tellOrWarn(ctx, "the farm may not know that this client has seen the failure: %v", err)
 	}

@@ -9,15 +9,13 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/feature"
-	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 )
 
-// MaxBundle is a size in bytes that every farm accepts for the shared files of a program or command together, for the
-// files of one input, and for the files that one task creates. From feature level 5 on, each can have 16 GiB.
+// MaxBundle is a size in bytes that always suits the shared files of a program or command together, for the
+// files of one input, and for the files that one task creates. The limit for each is 16 GiB.
 const MaxBundle = bundle.MaxSmallBytes
 
 // SuppliedFile is a file that a program supplies itself. See Map.Supplied.
@@ -55,20 +53,10 @@ func (t *Task) content() cargo.Content {
 
 // attach adds the attachments of a program or command to its submission.
 func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.Attachments, error) {
-	if err := c.conn.CheckLevel(ctx, msg); err != nil {
-		return cargo.Attachments{}, err
-	}
-	if t.callsDeployment() {
-		if err := c.conn.Require(ctx, feature.Deployments); err != nil {
-			return cargo.Attachments{}, err
-		}
-	}
 	if err := t.Program.cargo().CheckTask(ctx, msg); err != nil {
 		return cargo.Attachments{}, err
 	}
-	if err := check.FitCall(ctx, c.conn, t.Program.cargo(), msg.Work); err != nil {
-		return cargo.Attachments{}, err
-	}
+	check.FitCall(ctx, t.Program.cargo(), msg.Work)
 	content := t.content()
 	switch {
 	case msg.Id == "": // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
@@ -81,24 +69,8 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 		}
 	}
 	a, err := c.farm.Cargo.Attachments(ctx, content)
-	if err == nil {
-		err = c.choosePlain(ctx, t, msg, &a)
-	}
 	a.AddTo(msg)
 	return a, err
-}
-
-// choosePlain gives the shared files of a task a twin if they need one.
-func (c *Client) choosePlain(ctx context.Context, t *Task, msg *api.Submit, a *cargo.Attachments) error {
-	if !a.HasAttributes() || t.Namespace != "" { // all workers for methods know attributes
-		return nil
-	}
-	demand := cargo.Demand{Kind: kinds.Of(msg.Kind, ""), Labels: t.Labels, Grants: t.Grants, CPUs: t.CPUs, Memory: t.Memory, Resources: t.Resources}
-	awaits, err := c.farm.Cargo.AwaitsWorkers(ctx, demand, cargo.SizeOf(a.Parcels))
-	if err != nil || !awaits {
-		return err
-	}
-	return a.AddPlain(ctx)
 }
 
 // doTask makes a call that contains msg, the submission of t.
@@ -161,9 +133,7 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 		if err := first.Program.cargo().CheckTask(ctx, call.GetSubmit()); err != nil {
 			return err
 		}
-		if err := check.FitCall(ctx, c.conn, first.Program.cargo(), call.GetSubmit().Work); err != nil {
-			return err
-		}
+		check.FitCall(ctx, first.Program.cargo(), call.GetSubmit().Work)
 		a.AddTo(call.GetSubmit())
 	}
 	return c.doAllProgram(ctx, first.Program.cargo(), a, calls, each)

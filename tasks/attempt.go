@@ -28,8 +28,7 @@ type Attempt struct {
 	Job     string            // ID of the task's job, or empty
 	Handler string            // name of the handler
 	Args    map[string]string // arguments of the task
-	// Last reports that no retry is left: if this attempt fails, the task fails for good. It is
-	// always false if the nodes run release 0.1.
+	// Last reports that no retry is left: if this attempt fails, the task fails for good.
 	Last bool
 	// Scheduled is the time for which a schedule submitted the task, or the time of Client.RunSchedule. It is zero
 	// for other tasks.
@@ -103,8 +102,8 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // submit in the same order get the same IDs. If a task with the ID exists, Submit refers to that
 // task; if it has other code or input, this task fails. t can run After tasks that this attempt has
 // submitted before. If another task holds the unique key of t, farm creates no task with the returned ID, and lists
-// that ID in Info.DuplicateSubtasks of this task. If the owner has another handler, Info.Causes says so too; at feature
-// level 6 this task fails instead. If this task is the owner, the key passes to t. t.Job is empty or this task's job.
+// that ID in Info.DuplicateSubtasks of this task. If the owner has another handler, Info.Causes says so too.
+// If this task is the owner, the key passes to t. t.Job is empty or this task's job.
 // t can call a deployed method, but cannot have a Program or a Command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
@@ -137,7 +136,7 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
-	if err := cmp.Or(text.Check(m), taskopts.CheckSubtasks(l.tracked.Assign, m)); err != nil {
+	if err := text.Check(m); err != nil {
 		return "", fmt.Errorf("submit %s: %w: %w", t.ID, ErrInvalid, err)
 	}
 	size := proto.Size(m)
@@ -269,7 +268,7 @@ func (a *Attempt) Progress(done, total int64, message string) {
 }
 
 // Now returns the time of the farm, which decides about delays, schedules and [WaitForChange]. Unlike time.Now, it follows
-// the clock of package taskstest. Outside a worker, and with nodes of earlier releases, it is time.Now.
+// the clock of package taskstest. Outside a worker, it is time.Now.
 func (a *Attempt) Now() time.Time {
 	l := a.live
 	if l == nil || l.tracked.Assign.Now == 0 {

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"
 )
 
@@ -20,8 +19,8 @@ import (
 // call. Most programs use package farm/backup instead, which checks, compresses and encrypts these
 // bytes. The caller must close the reader, and ctx applies until then.
 //
-// Errors: ErrDenied without an admin token for the whole farm; ErrConflict if all nodes run a version
-// without backups; ErrLimit if they send too many, or if the caller reads too slowly; ErrUnavailable.
+// Errors: ErrDenied without an admin token for the whole farm; ErrLimit if the nodes send too many
+// backups, or if the caller reads too slowly; ErrUnavailable.
 func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 	begun := time.Now()
 	for try := 0; ; try++ {
@@ -36,9 +35,8 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 				return r, nil
 			case ctx.Err() != nil, errors.Is(failure, ErrDenied), errors.Is(failure, ErrClosed):
 				return nil, failure
-			case err == nil || !errors.Is(failure, ErrConflict): // the reason of an upgraded node is more useful
-				err = failure
 			}
+			err = failure
 		}
 		if !errors.Is(err, ErrUnavailable) || time.Since(begun) > c.conn.Timeout() {
 			return nil, err
@@ -48,8 +46,7 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 }
 
 // ConfirmBackup tells the farm that its backup of the time taken is stored completely. The metric
-// farm_backup_age_seconds counts from that time. Package backup makes this call itself. The error is
-// ErrInvalid below feature level 3.
+// farm_backup_age_seconds counts from that time. Package backup makes this call itself.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
@@ -61,13 +58,8 @@ func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 
 // Unpause ends the pause of a farm that was restored with the option Paused of package backup.
 // Everything that has become due then happens, as after an outage. Paused queues and schedules stay
-// paused. Unpause needs the role admin, and does nothing if the farm is not paused. The error is
-// ErrInvalid below feature level 10.
+// paused. Unpause needs the role admin, and does nothing if the farm is not paused.
 func (c *Client) Unpause(ctx context.Context) error {
-	// The leader of an earlier release does not know the call, and could not name the level.
-	if err := c.conn.Require(ctx, feature.PausedRestores); err != nil {
-		return fmt.Errorf("end the pause: %w", err)
-	}
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Unpause{Unpause: &api.Unpause{}}}, false); err != nil {
 		return fmt.Errorf("end the pause: %w", err)
 	}
@@ -153,8 +145,6 @@ func (r *backupReader) explain(err error) error {
 		return conn.ContextError(r.ctx)
 	case conn.Denial(err) != nil:
 		return conn.Denial(err)
-	case status.Code(err) == codes.Unimplemented:
-		return fmt.Errorf("%w: the nodes run a version of farm without backups: upgrade one of them", ErrConflict)
 	case status.Code(err) == codes.ResourceExhausted:
 		return fmt.Errorf("%w: %s", ErrLimit, status.Convert(err).Message())
 	}

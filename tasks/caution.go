@@ -9,33 +9,7 @@ import (
 	"farm/api"
 	"farm/internal/work/caution"
 	"farm/internal/work/remark"
-	"farm/internal/work/source"
-	"farm/tasks/internal/conn"
 )
-
-// errNoCautions means that a selection cannot leave out the tasks with cautions.
-var errNoCautions = fmt.Errorf("the cautions of tasks are unknown: %w", conn.ErrOlderFarm)
-
-// lacksCautions reports whether a task comes from a leader that derives no cautions.
-func lacksCautions(t *api.Task) bool {
-	isParked := State(t.GetState()) == Failed || State(t.GetState()) == Cancelled
-	return isParked && t.GetCautions() == nil
-}
-
-// knownCautions returns the cautions of a task, which can be nil. A leader of an earlier release
-// reveals two of them in other fields.
-func knownCautions(t *api.Task) (codes []string) {
-	if !lacksCautions(t) {
-		return t.GetCautions().GetCodes()
-	}
-	if t.GetHeard() {
-		codes = append(codes, caution.Seen)
-	}
-	if isEarly(t) && !source.Named(t.GetSource()).KeepsStart() {
-		codes = append(codes, caution.Early)
-	}
-	return codes
-}
 
 // searchWithoutCautions answers a search for Filter.WithoutCautions. Cautions change with the time
 // and with other records, so no index has them, and even a count must read the tasks.
@@ -47,9 +21,6 @@ func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) 
 	if err != nil || page == nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(page.Tasks, lacksCautions) {
-		return nil, errNoCautions
-	}
 	page.Examined = max(page.Examined, uint64(len(page.Tasks)))
 	page.Tasks = slices.DeleteFunc(page.Tasks, func(t *api.Task) bool { return len(t.GetCautions().GetCodes()) > 0 })
 	page.Count = uint64(len(page.Tasks))
@@ -58,7 +29,7 @@ func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) 
 
 // remarkOnCautions names the cautions that a task had before its retry. The task can be nil.
 func remarkOnCautions(ctx context.Context, before *api.Task) {
-	for _, code := range knownCautions(before) {
+	for _, code := range before.GetCautions().GetCodes() {
 		switch code {
 		case caution.Refused: // the retry has worked, so only a selection would have been refused
 		case caution.Early:

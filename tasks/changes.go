@@ -30,7 +30,7 @@ func (n *Namespace) Changes(ctx context.Context) ([]VersionChanges, error) {
 	if err := n.check(); err != nil {
 		return nil, err
 	}
-	r, err := n.c.conn.Inspect(ctx, &api.Call{Stale: n.stale, Op: &api.Call_ListChanges{ListChanges: &api.ListChanges{Namespace: n.name}}})
+	r, err := n.c.conn.Do(ctx, &api.Call{Stale: n.stale, Op: &api.Call_ListChanges{ListChanges: &api.ListChanges{Namespace: n.name}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("changes of %s: %w", n.name, err)
 	}

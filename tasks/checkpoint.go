@@ -26,7 +26,7 @@ const MaxCheckpoint = checkpoint.MaxBytes
 //
 // It returns ErrLost if the attempt is over or another one has replaced it. It returns ErrLimit if the value
 // is larger than MaxCheckpoint, if the attempt has saved ten times and saves more than once a second, and if
-// the farm has no room. It returns ErrInvalid below feature level 3, and ErrClosed outside a worker. After
+// the farm has no room. It returns ErrClosed outside a worker. After
 // these errors the previous checkpoint remains. If ctx ends first, the farm can have either one.
 func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 	l := a.live

@@ -57,6 +57,10 @@ type Client struct {
 //
 // Errors: ErrInvalid if no address is a valid host:port, ErrUnavailable if no node answered,
 // ErrTimeout if the deadline of ctx passed, ErrDenied if the token is missing or wrong.
+//
+// A client works with the nodes of its own release and of the one before. In an older farm, its calls
+// change nothing and return errors.ErrUnsupported. Only those that an upgrade needs still work:
+// [Client.Status] and [Client.RemoveNode].
 func Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	return Options{}.Dial(ctx, addrs...)
 }

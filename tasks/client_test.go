@@ -115,7 +115,12 @@ func TestContextEndsACall(t *testing.T) {
 
 func TestCloseEndsCalls(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply { return nil })
+		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetStatus() != nil {
+				return fake.Default(n, st, c)
+			}
+			return nil
+		})
 		c := dialFake(t, Options{}, n)
 		ended := make(chan error)
 		go func() { _, err := c.Run(testContext(t), Task{}); ended <- err }()
@@ -204,7 +209,7 @@ func TestNamespaceCalls(t *testing.T) {
 				if !ok {
 					return fake.Failure(api.Code_NOT_FOUND, "no variable")
 				}
-				r := &api.Reply{Result: &api.Reply_Variable{Variable: &api.Variable{Json: []byte(v), Type: "T", Version: 7}}}
+				r := &api.Reply{Result: &api.Reply_Variable{Variable: &api.Variable{Unit: []byte(v), Type: "T", Version: 7}}}
 				if c.Stale {
 					r.Age = int64(time.Second)
 				}
@@ -252,15 +257,15 @@ func TestNamespaceCalls(t *testing.T) {
 
 func TestWatchContinuesAtAnotherNode(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		out := func(s string) *api.Event {
-			return &api.Event{Event: &api.Event_Output{Output: &api.Output{Attempt: 1, Data: []byte(s)}}}
+		out := func(at uint64, s string) *api.Event {
+			return &api.Event{Event: &api.Event_Output{Output: &api.Output{Attempt: 1, At: at, Data: []byte(s)}}}
 		}
 		state := func(s string) *api.Event { return &api.Event{Event: &api.Event_State{State: s}} }
 		first := fake.Start(t, fake.Default)
 		first.OnWatch = func(q *api.WatchRequest, g api.Farm_WatchServer) error {
 			g.Send(state("running"))
-			g.Send(out("one\n"))
-			g.Send(out("two\n"))
+			g.Send(out(1, "one\n"))
+			g.Send(out(5, "two\n"))
 			return status.Error(codes.Unavailable, "the node is stopping")
 		}
 		again := make(chan struct{})
@@ -275,8 +280,8 @@ func TestWatchContinuesAtAnotherNode(t *testing.T) {
 			}
 			if err.Error() == "called twice" {
 				g.Send(state("running"))
-				g.Send(out("one\n"))
-				g.Send(out("two\nthree\n"))
+				g.Send(out(1, "one\n"))
+				g.Send(out(5, "two\nthree\n"))
 				g.Send(&api.Event{Event: &api.Event_Task{Task: &api.Task{Id: q.Id, State: "succeeded", Stdout: []byte("one\ntwo\nthree\n")}}})
 				return nil
 			}
@@ -471,7 +476,7 @@ func TestMapResetsFold(t *testing.T) {
 			if s := load[*api.OpenJob](calls, "open").Spec; s.FoldNamespace != "ns" || s.FoldCall != "g" || s.Call != "f" {
 				t.Errorf("opened %v", s)
 			}
-			made := slices.DeleteFunc(slices.Clone(n.Calls()), func(c *api.Call) bool { return c.GetGetJob() != nil || c.GetListQueues() != nil })
+			made := slices.DeleteFunc(slices.Clone(n.Calls()), func(c *api.Call) bool { return c.GetSubmit() == nil && c.GetOpenJob() == nil })
 			first := made[0].GetSubmit()
 			if began := first != nil && first.Namespace == "ns" && first.Id == "j.begin" && first.Work.Source == "var total int" && first.Job == ""; began == goOn {
 				t.Errorf("continue %v: first call %v", goOn, made[0])

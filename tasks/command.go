@@ -10,7 +10,6 @@ import (
 	"farm/api"
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
@@ -37,8 +36,8 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	}
 	s.Kind, s.Needs = k.Stated(), append(s.Needs, grants...)
 	slices.Sort(s.Needs)
-	if t.KeepFailedFiles { // an older worker would drop the files
-		s.Needs = kinds.WithLevel(s.Needs, feature.FailedFiles.Level())
+	if t.KeepFailedFiles {
+		s.Needs = kinds.WithLevel(s.Needs, kinds.FailedFilesLevel)
 	}
 	w := s.Work
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv

@@ -89,7 +89,7 @@ func (t Task) with(options Task) Task {
 // In a result, an error without exported fields is its text, and text that is not valid UTF-8 fails the task.
 // If JSON drops a part of the result that is not zero, the task succeeds with a warning in its log. See also [Handler.Decode].
 func (h Handler[In, Out]) Handle(m *Mux, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
-	handler := newHandler(h.name, fn, true)
+	handler := newHandler(h.name, fn)
 	if h.inspectsResults {
 		handler.logLoss = logLoss
 	}

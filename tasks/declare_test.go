@@ -195,7 +195,7 @@ func (l logLines) Write(p []byte) (int, error) {
 func TestCutOffWorkerLogs(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		farm, mux, lines := taskstest.New(t), tasks.NewMux(), make(logLines, 100)
-		tasks.HandleFunc(mux, "h", func(context.Context, int) error { return nil })
+		tasks.Declare[int, struct{}]("h", tasks.Task{}).Handle(mux, func(context.Context, int) (struct{}, error) { return struct{}{}, nil })
 		c, err := tasks.Options{NoToken: true}.Dial(t.Context(), farm.Addr())
 		if err != nil {
 			t.Fatal(err)

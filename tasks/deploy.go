@@ -12,7 +12,6 @@ import (
 	"farm/api"
 	"farm/internal/program/schema"
 	"farm/internal/run/program/deploycheck"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
@@ -34,7 +33,7 @@ const (
 type Deployment struct {
 	// Pattern is a name in which '*' stands for any text, such as "acct-*". No name can match two deployments.
 	// With a type, as in "acct-*=Account", its namespaces run only the methods of that struct. If the pattern includes that
-	// of one deployment of the same package, it takes over its versions and timers. Both need feature level 8.
+	// of one deployment of the same package, it takes over its versions and timers.
 	Pattern string
 	// Program has the structs whose methods the namespaces run. See Client.Build.
 	Program *Program
@@ -53,15 +52,15 @@ type Deployment struct {
 	Force bool
 
 	// Together has up to 15 further patterns in the form of Pattern. All patterns switch and roll back together, so later
-	// versions must name all of them too. It needs feature level 8.
+	// versions must name all of them too.
 	Together []string
 	// Slots lets each worker run up to this number of calls of these patterns, beside its ordinary slots. The limit is
-	// 1,000. It needs feature level 8.
+	// 1,000.
 	Slots int
 }
 
 // Deploy creates a deployment, or adds a version to it. Each call that starts after Deploy has returned runs the new
-// program, whenever it was submitted. Deployments need feature level 7.
+// program, whenever it was submitted.
 //
 //	program, err := c.Build(ctx, "./bank", tasks.BuildOptions{})
 //	…
@@ -94,14 +93,11 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err := d.Program.cargo().CheckMethods(); err != nil {
 		return nil, err
 	}
-	if err := c.conn.Require(ctx, d.feature(targets)); err != nil {
-		return nil, err
-	}
 	program, parcels, err := c.deployedProgram(ctx, d)
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := c.checkMessages(ctx, d.Program, program)
+	warnings, err := checkMessages(ctx, d.Program, program)
 	if err != nil {
 		return nil, err
 	}
@@ -135,14 +131,6 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	return c.switchTo(ctx, next)
 }
 
-// feature returns the newest feature that a deployment needs. An older leader would ignore the fields for it.
-func (d *Deployment) feature(targets []deploycheck.Target) feature.Feature {
-	if len(targets) > 1 || targets[0].Type != "" || d.Slots != 0 {
-		return feature.Services
-	}
-	return feature.Deployments
-}
-
 // deployedProgram returns the program of a deployment as a call of its methods would bring it.
 func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit, []*cargo.Parcel, error) {
 	t := Task{Program: d.Program, Shared: d.Shared, Files: d.Files, Grants: d.Grants, Args: d.Args, Labels: d.Labels,
@@ -151,9 +139,9 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 	if err != nil {
 		return nil, nil, err
 	}
-	msg.Id, msg.Needs = "", kinds.WithLevel(msg.Needs, feature.Methods.Level())
+	msg.Id, msg.Needs = "", kinds.WithLevel(msg.Needs, kinds.MethodsLevel)
 	content := t.content()
-	content.Attributes = true // all workers for methods know them
+	content.Attributes = true
 	a, err := c.farm.Cargo.Attachments(ctx, content)
 	a.AddTo(msg)
 	return msg, a.Parcels, err
@@ -163,7 +151,7 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*cargo.Parcel) (*schema.Description, error) {
 	msg := proto.CloneOf(program)
 	msg.Id, msg.Work.Call = "deploy-"+NewID(), schema.DescribeCall
-	msg.Needs = kinds.WithLevel(msg.Needs, feature.Deployments.Level()) // only such workers get the calls
+	msg.Needs = kinds.WithLevel(msg.Needs, kinds.DeploymentsLevel)
 	msg.Keep, msg.Priority = int64(describeKeep), describePriority
 	msg.Awaited, msg.ReportsWaits = true, true
 	err := c.submitDespitePause(ctx, msg, parcels)

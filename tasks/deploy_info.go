@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // DeploymentInfo describes one version of a deployment.
@@ -62,11 +61,8 @@ type Signature struct {
 }
 
 // DeployedMethods describes the methods that a namespace runs. It sets only Pattern, Version, Type, Methods and Signatures, and
-// needs only the right for that namespace. Errors include ErrNotFound. It needs feature level 8.
+// needs only the right for that namespace. Errors include ErrNotFound.
 func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*DeploymentInfo, error) {
-	if err := c.conn.Require(ctx, feature.MethodLists); err != nil {
-		return nil, err
-	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMethods{ListMethods: &api.ListMethods{Namespace: namespace}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("methods of %s: %w", namespace, err)
@@ -76,7 +72,7 @@ func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*Deploy
 
 // Deployments returns the present versions of the deployments to which the token applies, sorted by pattern.
 func (c *Client) Deployments(ctx context.Context) ([]*DeploymentInfo, error) {
-	r, err := c.doDeployments(ctx, &api.Call{Op: &api.Call_ListDeployments{ListDeployments: &api.ListDeployments{}}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListDeployments{ListDeployments: &api.ListDeployments{}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("deployments: %w", err)
 	}
@@ -102,7 +98,7 @@ func (c *Client) RemoveDeployment(ctx context.Context, pattern string, force boo
 	if _, err := c.Deployment(ctx, pattern); err != nil {
 		return err
 	}
-	_, err := c.doDeployments(ctx, &api.Call{Op: &api.Call_RemoveDeployment{RemoveDeployment: &api.RemoveDeployment{Pattern: pattern, Force: force}}})
+	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RemoveDeployment{RemoveDeployment: &api.RemoveDeployment{Pattern: pattern, Force: force}}}, false)
 	if err != nil && !errors.Is(err, ErrNotFound) { // a request that is repeated after a lost reply finds nothing
 		return fmt.Errorf("remove deployment %s: %w", pattern, err)
 	}
@@ -111,7 +107,7 @@ func (c *Client) RemoveDeployment(ctx context.Context, pattern string, force boo
 
 // deployment returns a version of a deployment with its description. The version 0 is the present one.
 func (c *Client) deployment(ctx context.Context, pattern string, version uint64) (*api.Deployment, error) {
-	r, err := c.doDeployments(ctx, &api.Call{Op: &api.Call_GetDeployment{GetDeployment: &api.GetDeployment{Pattern: pattern, Version: version}}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetDeployment{GetDeployment: &api.GetDeployment{Pattern: pattern, Version: version}}}, false)
 	return r.GetDeployment(), err
 }
 
@@ -122,14 +118,6 @@ func (c *Client) deploymentIfAny(ctx context.Context, pattern string) (*api.Depl
 		return nil, nil
 	}
 	return d, err
-}
-
-// doDeployments makes a call about deployments.
-func (c *Client) doDeployments(ctx context.Context, call *api.Call) (*api.Reply, error) {
-	if err := c.conn.Require(ctx, feature.Deployments); err != nil {
-		return nil, err
-	}
-	return c.conn.Do(ctx, call, false)
 }
 
 func newDeployment(d *api.Deployment) *DeploymentInfo {

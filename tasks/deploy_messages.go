@@ -4,17 +4,16 @@ import (
 	"context"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 )
 
 // checkMessages returns the warnings about the messages of a program. If the program has replies or named timers, its
 // deployment gets the need for workers that know them.
-func (c *Client) checkMessages(ctx context.Context, p *Program, deployed *api.Submit) (warnings []string, err error) {
+func checkMessages(ctx context.Context, p *Program, deployed *api.Submit) (warnings []string, err error) {
 	found, err := p.cargo().CheckMessages(ctx)
 	if err != nil || !found.HasTies {
 		return found.Warnings, err
 	}
-	deployed.Needs = kinds.WithLevel(deployed.Needs, feature.Replies.Level())
-	return found.Warnings, c.conn.Require(ctx, feature.Replies)
+	deployed.Needs = kinds.WithLevel(deployed.Needs, kinds.RepliesLevel)
+	return found.Warnings, nil
 }

@@ -12,7 +12,6 @@ import (
 	"farm/api"
 	"farm/internal/program/schema"
 	"farm/internal/run/program/deploycheck"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/cargo"
 )
 
@@ -90,14 +89,6 @@ func (c *Client) narrowerDeployment(ctx context.Context, next version) (*api.Dep
 	case included[0].Source != next.Source: // a careless pattern must not take over another service
 		return nil, fmt.Errorf("%w: %s includes the deployment %s, which runs the package %s: "+
 			"choose another pattern, or deploy this package to %[3]s first", ErrConflict, next.Pattern, included[0].Pattern, included[0].Source)
-	default:
-		err = c.conn.Require(ctx, feature.Services)
-	}
-	if errors.Is(err, ErrInvalid) {
-		return nil, fmt.Errorf("%w: %s includes the deployment %s; %w", ErrConflict, next.Pattern, included[0].Pattern, feature.Services.Refusal())
-	}
-	if err != nil {
-		return nil, err
 	}
 	return c.deploymentIfAny(ctx, included[0].Pattern)
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"farm/api"
+	"farm/namespace/value"
 	"farm/tasks/internal/fake"
 )
 
@@ -17,7 +18,6 @@ import (
 type dictFarm struct {
 	mu     sync.Mutex
 	vars   map[string]map[string]string
-	sets   []string       // "NAMESPACE.KEY = VALUE" in the order of the requests
 	refuse map[string]int // how many requests each namespace refuses; -1: all
 }
 
@@ -35,7 +35,7 @@ func (d *dictFarm) locked(fn func()) {
 func (d *dictFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, ns := range []string{c.GetSet().GetNamespace(), c.GetGet().GetNamespace(), c.GetSubmit().GetNamespace()} {
+	for _, ns := range []string{c.GetSet().GetNamespace(), c.GetSubmit().GetNamespace()} {
 		if left := d.refuse[ns]; left != 0 {
 			d.refuse[ns] = left - 1
 			return fake.Failure(api.Code_LIMIT, "no more of "+ns)
@@ -46,23 +46,18 @@ func (d *dictFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply
 		if d.vars[op.Set.Namespace] == nil {
 			d.vars[op.Set.Namespace] = map[string]string{}
 		}
-		d.vars[op.Set.Namespace][op.Set.Key] = string(op.Set.Json)
-		d.sets = append(d.sets, fmt.Sprintf("%s.%s = %s", op.Set.Namespace, op.Set.Key, op.Set.Json))
+		j := json.RawMessage(op.Set.Json)
+		if op.Set.Unit {
+			j, _ = value.Marshal(op.Set.Json, 0, value.MarshalOptions{}) // a test notices the missing value
+		}
+		d.vars[op.Set.Namespace][op.Set.Key] = string(j)
 		return fake.Done(op.Set.Id)
-	case *api.Call_Get:
-		v, ok := d.vars[op.Get.Namespace][op.Get.Key]
-		if !ok {
-			return fake.Failure(api.Code_NOT_FOUND, "no variable")
+	case *api.Call_ReadVariables:
+		list := &api.VariableList{}
+		for _, k := range op.ReadVariables.Keys {
+			list.Values = append(list.Values, d.read(k))
 		}
-		return &api.Reply{Result: &api.Reply_Variable{Variable: &api.Variable{Json: []byte(v), Type: "T"}}}
-	case *api.Call_GetNamespace:
-		version := uint64(0)
-		for _, set := range d.sets {
-			if strings.HasPrefix(set, op.GetNamespace.Name+".") {
-				version++
-			}
-		}
-		return &api.Reply{Result: &api.Reply_Namespace{Namespace: &api.Namespace{Name: op.GetNamespace.Name, Version: version}}}
+		return &api.Reply{Result: &api.Reply_Variables{Variables: list}}
 	case *api.Call_Delete:
 		delete(d.vars[op.Delete.Namespace], op.Delete.Key)
 		return fake.Done(op.Delete.Id)
@@ -86,4 +81,17 @@ func (d *dictFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply
 		return &api.Reply{Result: &api.Reply_Task{Task: task}}
 	}
 	return fake.Default(n, st, c)
+}
+
+// read returns a variable with the type that its JSON suggests.
+func (d *dictFarm) read(k *api.GetKey) *api.VariableOrError {
+	j, exists := d.vars[k.Namespace][k.Key]
+	if !exists {
+		return &api.VariableOrError{Error: &api.Error{Code: api.Code_NOT_FOUND, Message: "no variable"}}
+	}
+	unit, typ, err := value.InferJSON([]byte(j))
+	if err != nil {
+		return &api.VariableOrError{Error: &api.Error{Code: api.Code_INVALID, Message: err.Error()}}
+	}
+	return &api.VariableOrError{Variable: &api.Variable{Unit: unit, Type: typ}}
 }

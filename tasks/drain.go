@@ -5,12 +5,11 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // DrainWorker stops the assignment of new attempts to a worker. The worker finishes the attempts
 // that it has. With undo, it receives attempts again. Until then the drain also applies to a worker
-// that returns or starts again under this name, unless the farm is below feature level 4.
+// that returns or starts again under this name.
 // DrainWorker returns the worker's new status. The worker is idle when Assigned is 0. Errors
 // include ErrNotFound.
 func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*WorkerStatus, error) {
@@ -23,13 +22,10 @@ func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*Worker
 }
 
 // StopWorker ends a worker at once. Its tasks start again on other workers, which uses no retry. A worker that is silent
-// ends when it connects again, and the farm no longer waits for it. Errors include ErrNotFound, ErrConflict for the
-// worker of a node, and ErrInvalid below feature level 4.
+// ends when it connects again, and the farm no longer waits for it. Errors include ErrNotFound, and ErrConflict for the
+// worker of a node.
 func (c *Client) StopWorker(ctx context.Context, id string) error {
-	err := c.conn.Require(ctx, feature.WorkerStop)
-	if err == nil {
-		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: id}}}, false)
-	}
+	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: id}}}, false)
 	if err != nil {
 		return fmt.Errorf("stop worker %s: %w", id, err)
 	}

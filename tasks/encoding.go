@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,7 +11,6 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/internal/work/feature"
 	"farm/namespace/value"
 )
 
@@ -37,7 +35,7 @@ func (x *sentValue) fill(q *api.SetKey) {
 }
 
 // encode encodes a Go value for any call that sets variables.
-func (c *Client) encode(ctx context.Context, v reflect.Value, mode value.Mode) (*sentValue, error) {
+func encode(v reflect.Value, mode value.Mode) (*sentValue, error) {
 	if mode == value.Loose && v.IsValid() && value.ReadsJSON(v.Interface()) {
 		mode = value.Plain // cells expect all of such a value in the form of its JSON
 	}
@@ -52,11 +50,7 @@ func (c *Client) encode(ctx context.Context, v reflect.Value, mode value.Mode) (
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	x := &sentValue{data: data, unit: true, mode: mode}
-	if exact, err := c.conn.Has(ctx, feature.ExactValues); exact || err != nil {
-		return x, err
-	}
-	return c.forOlderFarm(ctx, v, x)
+	return &sentValue{data: data, unit: true, mode: mode}, nil
 }
 
 // decode sets the Go variable behind a pointer, for any call that reads variables. stored describes the unit, and can be nil.

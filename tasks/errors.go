@@ -22,11 +22,10 @@ var (
 	ErrIncomplete = record.ErrIncomplete
 	// ErrLimit is returned if the request is larger than a limit, or would exceed one.
 	ErrLimit = conn.ErrLimit
-	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full queue. Nodes
-	// of earlier releases do not tell the difference.
+	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full queue.
 	ErrNoRoom = conn.ErrNoRoom
 	// ErrNoMethod matches the ErrNotFound of a read whose method is not deployed. Any other ErrNotFound
-	// means that the object is missing. Nodes of earlier releases do not tell the difference.
+	// means that the object is missing.
 	ErrNoMethod = conn.ErrNoMethod
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
 	ErrInvalid = conn.ErrInvalid

@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"time"
 
@@ -14,7 +13,7 @@ import (
 
 // Filter selects tasks. Each field that is not empty is a condition.
 type Filter struct {
-	// Namespace is a name, or from feature level 8 a selection as for Client.Select, with at most 100 patterns. A pattern
+	// Namespace is a name, or a selection as for Client.Select, with at most 100 patterns. A pattern
 	// also selects the tasks of namespaces that do not exist, but never a task without a namespace.
 	Namespace  string
 	Job        string
@@ -26,9 +25,6 @@ type Filter struct {
 	Limit      int               // most tasks to return; 0 means 100
 	By         string            // ID of their token
 
-	// The following conditions fail with errors.ErrUnsupported if the leader runs an older version
-	// of farm.
-
 	Worker string // ID of the worker on which they run or ended
 	// Cause selects failed tasks, or retrying ones with that State. It is a kind such as "timeout", a FailureGroup.Cause, or the first
 	// line of a cause, such as "error: HTTP 404 for #". There, "#" stands for any quoted text or word
@@ -36,8 +32,8 @@ type Filter struct {
 	Cause     string
 	ErrorText string // text in their error or in Info.Causes, in any case
 	Waiting   string // WaitingGroup.Reason of queued tasks
-	Method    string // method that they call, such as Account.Deposit; ErrInvalid below feature level 8
-	Source    string // as in Info, such as "timer"; ErrInvalid below feature level 9
+	Method    string // method that they call, such as Account.Deposit
+	Source    string // as in Info, such as "timer"
 	// Since and Until limit the end of finished tasks, and the submission of others. Until is
 	// exclusive.
 	Since, Until time.Time
@@ -46,14 +42,14 @@ type Filter struct {
 }
 
 // wire returns the request for the filter, without its limit and the conditions that need an index.
-func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
-	if err := c.checkGroupFilter(ctx, f.Namespace); err != nil {
+func (f *Filter) wire() (*api.ListTasks, error) {
+	if err := checkGroupFilter(f.Namespace); err != nil {
 		return nil, err
 	}
-	if err := c.checkMethodFilter(ctx, f.Method); err != nil {
+	if err := checkMethodFilter(f.Method); err != nil {
 		return nil, err
 	}
-	if err := c.checkSourceFilter(ctx, f.Source); err != nil {
+	if err := checkSourceFilter(f.Source); err != nil {
 		return nil, err
 	}
 	o := taskopts.Values{Labels: f.Labels}

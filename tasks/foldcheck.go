@@ -90,7 +90,7 @@ func (c *Client) sameFold(ctx context.Context, a, b *foldUse) (bool, error) {
 	for i, task := range []*Info{a.begin, b.begin, a.last, b.last} {
 		var err error
 		if in[i], err = c.TaskInput(ctx, task.ID); errors.Is(err, ErrInvalid) {
-			return true, nil // the node is too old to tell
+			return true, nil // the node cannot decode the work
 		} else if err != nil {
 			return false, err
 		}

@@ -69,12 +69,12 @@ func OnLastFailure(fn func(ctx context.Context, input json.RawMessage, err error
 	return func(h *handler) { h.lastFailure = fn }
 }
 
-// newHandler returns a handler that calls fn with the decoded input. strict is as for decodeInput.
-func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, error), strict bool) *handler {
+// newHandler returns a handler that calls fn with the decoded input.
+func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, error)) *handler {
 	h := &handler{name: name, resultType: typeName[Out]()}
 	h.call = func(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
 		var in In
-		if err := decodeInput(input, &in, strict); err != nil {
+		if err := decodeInput(input, &in); err != nil {
 			return nil, err
 		}
 		out, err := fn(ctx, in)

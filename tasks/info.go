@@ -69,7 +69,7 @@ type Task struct {
 	Input   json.RawMessage
 	// Program is a compiled Go package, instead of Source. See Client.Build. With Call, the task calls
 	// that function of the package. Otherwise it runs the function main, with Argv as its arguments. With a
-	// Namespace, Call names a method: see Program.Method. Programs and commands need feature level 3.
+	// Namespace, Call names a method: see Program.Method.
 	Program *Program
 	Argv    []string
 	// Command is the name of an executable and its arguments, instead of Source. If
@@ -88,7 +88,7 @@ type Task struct {
 	// Client.SaveFiles. The task can then have at most one of Inputs.
 	KeepFiles bool
 	// KeepFailedFiles is KeepFiles, but a task that fails also keeps the files of its last attempt, which can be
-	// incomplete. It needs feature level 4.
+	// incomplete.
 	KeepFailedFiles bool
 	// Grants are what a program or command needs outside its folder: "network", "read:NAME" or
 	// "write:NAME". The task waits while no worker's operator has granted all of them.
@@ -105,7 +105,7 @@ type Task struct {
 	Retries int
 	// FailAfterLosses is the number of lost workers that fails the task, with the kind "lost". 0: 6. With 1,
 	// farm never repeats the task after a loss, even if it may not have begun. With NeverFail, any number of
-	// workers can be lost. It needs feature level 4.
+	// workers can be lost.
 	FailAfterLosses int
 	// Priority decides which task starts first: the one with the highest number. Tasks of one
 	// namespace ignore it and run in the order of their submission.
@@ -152,7 +152,7 @@ type Task struct {
 	// has all of them.
 	Labels map[string]string
 	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs. The task
-	// waits until a worker has that much free. These fields and Duration need feature level 3.
+	// waits until a worker has that much free.
 	CPUs      int
 	Memory    int64
 	Resources map[string]int
@@ -282,7 +282,7 @@ func (t *Task) readOptions(s *api.Submit) {
 	optionsToTask.Copy(t, &o)
 }
 
-// optionsOf returns the value of Info.Options. Older nodes send only the options that are fields of i.
+// optionsOf returns the value of Info.Options.
 func optionsOf(i *Info, s *api.Submit) *Task {
 	t := &Task{ID: i.ID}
 	t.readOptions(s)
@@ -377,14 +377,14 @@ type Info struct {
 	ChangedFile string
 
 	// Source is the reason for the task: client, call, delayed, schedule, job, subtask, message, timer, request or
-	// reply. Later versions can add sources. It is empty if the leader runs release 0.8 or an earlier one.
+	// reply. Later versions can add sources.
 	Source string
 	// Heard reports that the task has failed or is cancelled, and that its client may know that. A retry would
 	// then do what the client takes for refused.
 	Heard bool
 	// Cautions has the codes of the facts that speak against the retry of a failed or cancelled task: seen,
 	// unique, early, late, once, no-namespace, overtaken, no-retry or refused. Later versions can add codes. Get, List and Search
-	// set it, unless the leader runs release 0.9 or an earlier one.
+	// set it.
 	Cautions []string
 	// RetryRefusal is the reason for the caution "refused".
 	RetryRefusal string
@@ -563,9 +563,9 @@ type Job struct {
 	ProgramBytes, SharedBytes int64
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
-	// Rate is the number of inputs that have lately ended in each second in which tasks of the job ran. It is 0 below feature level 4.
+	// Rate is the number of inputs that have lately ended in each second in which tasks of the job ran.
 	Rate float64
-	// Only Client.InspectJob and Client.Jobs fill the next three fields, and only with nodes that support feature level 4.
+	// Only Client.InspectJob and Client.Jobs fill the next three fields.
 	// StoredBytes is the size of its code and files, and of the inputs, results and files of its tasks. Equal data counts each
 	// time, although farm stores it once. Running is the number of its tasks that workers have.
 	StoredBytes int64
@@ -585,10 +585,10 @@ type Job struct {
 	// FoldNamespace and FoldCall are as in Map. Only Client.InspectJob and Client.Jobs are sure to fill FoldCall.
 	FoldNamespace, FoldCall string
 	// Disturbed is empty unless the total of the fold is wrong, because another job has changed its variables or the namespace
-	// was removed. It is then a sentence with the reason, and the job does not succeed. It needs feature level 5.
+	// was removed. It is then a sentence with the reason, and the job does not succeed.
 	Disturbed string
 	// OutOfOrder reports that the job has succeeded, but that its fold has taken the results of retried inputs after later
-	// ones. It is never set with Map.FoldAnyOrder, and needs feature level 5.
+	// ones. It is never set with Map.FoldAnyOrder.
 	OutOfOrder bool
 
 	// KeepFailedFiles is as in Map. Like KeepFiles, it is not set in the list of Client.Jobs.
@@ -663,13 +663,12 @@ type Status struct {
 	RestoredFrom time.Time
 
 	Security Security
-	// Problems has only those of the nodes unless Examined is true. That needs a leader that supports
-	// feature level 3.
+	// Problems has only those of the nodes unless Examined is true.
 	Problems []Problem
 	Examined bool
-	// FileRoom is the number of bytes of programs and files that the farm can still store; 0 below feature level 3.
+	// FileRoom is the number of bytes of programs and files that the farm can still store.
 	FileRoom int64
-	// Retention tells how long finished tasks really stay. It is nil below feature level 5.
+	// Retention tells how long finished tasks really stay.
 	Retention *Retention
 }
 

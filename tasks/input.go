@@ -42,20 +42,15 @@ func checkNotEmptied(v reflect.Value) error {
 	return shape.loss
 }
 
-// decodeInput stores the input of a handler in the variable to which in points. With strict, it refuses fields that the
+// decodeInput stores the input of a handler in the variable to which in points. It refuses fields that the
 // variable's type lacks.
-func decodeInput[In any](input json.RawMessage, in *In, strict bool) (err error) {
-	switch {
-	case len(input) == 0:
+func decodeInput[In any](input json.RawMessage, in *In) error {
+	if len(input) == 0 {
 		return nil
-	case strict:
-		d := json.NewDecoder(bytes.NewReader(input))
-		d.DisallowUnknownFields()
-		err = d.Decode(in)
-	default:
-		err = json.Unmarshal(input, in)
 	}
-	if err != nil { // the attempt can be retried, because a worker with a newer type may exist
+	d := json.NewDecoder(bytes.NewReader(input))
+	d.DisallowUnknownFields()
+	if err := d.Decode(in); err != nil { // the attempt can be retried, because a worker with a newer type may exist
 		return fmt.Errorf("%w: the input does not fit type %s: %w", ErrInvalid, typeName[In](), err)
 	}
 	if plainjson.ValidText(input) {
@@ -71,7 +66,7 @@ func decodeInput[In any](input json.RawMessage, in *In, strict bool) (err error)
 // number as a float64.
 func checkNumbers[In any](j json.RawMessage) error {
 	var in In
-	if err := decodeInput(j, &in, true); err != nil {
+	if err := decodeInput(j, &in); err != nil {
 		return err
 	}
 	decoded, err := plainjson.Marshal(&in)

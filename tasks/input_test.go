@@ -60,7 +60,7 @@ func TestInputArrivesUnchangedOrIsRefused(t *testing.T) {
 			if !errors.Is(err, ErrInvalid) {
 				t.Fatalf("seed %d: %+v becomes %s, %v", seed, in, j, err)
 			}
-		} else if err != nil || decodeInput(j, &arrived, true) != nil || !reflect.DeepEqual(arrived, want) {
+		} else if err != nil || decodeInput(j, &arrived) != nil || !reflect.DeepEqual(arrived, want) {
 			t.Fatalf("seed %d: %+v arrives as %+v, %v", seed, in, arrived, err)
 		}
 	}
@@ -73,13 +73,13 @@ func TestInputArrivesUnchangedOrIsRefused(t *testing.T) {
 func TestInvalidTextInJSON(t *testing.T) {
 	for input, arrives := range map[string]bool{
 		"{\"Text\":\"M\xfcller\"}": false, `{"Text":"\ud800"}`: false, `{"Text":"\udc00\ud800"}`: false, `{"Text":"\ud800 \udc00"}`: false,
-		`{"Text":"\ud83d\ude00"}`: true, `{"Text":"\\ud800"}`: true, `{"Text":"\uFFFD"}`: true, `{"Other":"\ud800","Text":"\ufffd"}`: true, `{"Raw":"\ud800"}`: true,
+		`{"Text":"\ud83d\ude00"}`: true, `{"Text":"\\ud800"}`: true, `{"Text":"\uFFFD"}`: true, `{"Raw":"\ud800"}`: true,
 	} {
 		var in struct {
 			Text string
 			Raw  json.RawMessage
 		}
-		if err := decodeInput([]byte(input), &in, false); (err == nil) != arrives {
+		if err := decodeInput([]byte(input), &in); (err == nil) != arrives {
 			t.Errorf("%q: %v", input, err)
 		}
 	}

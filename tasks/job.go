@@ -9,7 +9,6 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
 )
@@ -107,7 +106,7 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) ([]*Job, error) {
 }
 
 // JobPage is like Jobs, but continues at a cursor unless that is empty. next is the cursor of the older jobs. It is empty
-// if there are none, and below feature level 4.
+// if there are none.
 func (c *Client) JobPage(ctx context.Context, f JobFilter, cursor string) (jobs []*Job, next string, err error) {
 	q := &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0)), Cursor: cursor}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: q}}, false)
@@ -128,8 +127,7 @@ func newInputError(f *api.Failure) *InputError {
 	return e
 }
 
-// RetryOptions change what the retried inputs of a job ask for. A field that is 0 changes nothing. Other
-// values need feature level 3.
+// RetryOptions change what the retried inputs of a job ask for. A field that is 0 changes nothing.
 type RetryOptions struct {
 	CPUs   int
 	Memory int64 // bytes
@@ -138,28 +136,17 @@ type RetryOptions struct {
 	Number uint64
 }
 
-// RetryJobWith is JobHandle.Retry with other resources, for example for inputs that ran out of memory.
-func (c *Client) RetryJobWith(ctx context.Context, id string, o RetryOptions) (*Job, error) {
-	return c.RetryJobWithTimeout(ctx, id, o, 0)
-}
-
-// RetryJobWithTimeout is RetryJobWith, but also replaces the timeout of the retried inputs, unless the new one is 0. That
-// needs feature level 4.
+// RetryJobWithTimeout is JobHandle.Retry with other resources, for example for inputs that ran out of
+// memory. It also replaces the timeout of the retried inputs, unless the new one is 0.
 func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOptions, timeout time.Duration) (*Job, error) {
 	if timeout != 0 {
 		if err := (&taskopts.Values{Timeout: timeout}).Check(); err != nil {
 			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
 		}
-		if err := c.conn.Require(ctx, feature.RetryTimeout); err != nil {
-			return nil, fmt.Errorf("retry job %s: %w", id, err)
-		}
 	}
 	if o.CPUs != 0 || o.Memory != 0 {
 		if err := (&taskopts.Values{CPUs: o.CPUs, Memory: o.Memory}).Check(); err != nil {
 			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
-		}
-		if err := c.conn.Require(ctx, feature.Resources); err != nil {
-			return nil, fmt.Errorf("retry job %s: %w", id, err)
 		}
 	}
 	job, err := c.farm.Job(ctx, id)

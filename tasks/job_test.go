@@ -32,7 +32,11 @@ func (f *jobFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply 
 	defer f.mu.Unlock()
 	reply := func(state string) *api.Reply {
 		f.job.State = state
-		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: f.job.Id, State: state, Total: f.job.Total}}}
+		job := &api.Job{Id: f.job.Id, State: state, Total: f.job.Total}
+		if state == "open" {
+			job.Incomplete = "the job has not received the end of its input"
+		}
+		return &api.Reply{Result: &api.Reply_Job{Job: job}}
 	}
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
@@ -87,7 +91,7 @@ func (f *jobFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply 
 // the error.
 func collect(t *testing.T, c *Client, id string) (n int, err error) {
 	t.Helper()
-	for j, e := range c.JobResults(testContext(t), id) {
+	for j, e := range c.JobHandle(id).Results(testContext(t)) {
 		if e != nil {
 			return n, e
 		}
@@ -100,7 +104,7 @@ func collect(t *testing.T, c *Client, id string) (n int, err error) {
 }
 
 // TestSubmitMapAndReadResults checks that Submit hands over all inputs, in batches that grow, and
-// that JobResults returns the results in order.
+// that JobHandle.Results returns the results in order.
 func TestSubmitMapAndReadResults(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		for _, chunk := range []int{0, 7} {
@@ -135,7 +139,7 @@ func TestSubmitMapAndReadResults(t *testing.T) {
 					t.Errorf("%d results, %v", got, err)
 				}
 			}
-			for range other.JobResults(testContext(t), "j") {
+			for range other.JobHandle("j").Results(testContext(t)) {
 				break // the consumer wants no more
 			}
 		}

@@ -17,7 +17,7 @@ const (
 	Held     Attendance = record.Held     // no input starts until a map continues the job, or the attendance changes
 )
 
-// AttendJob sets the attendance of a job. One that has ended or is cancelled cannot be held. AttendJob needs feature level 5.
+// AttendJob sets the attendance of a job. One that has ended or is cancelled cannot be held.
 func (c *Client) AttendJob(ctx context.Context, id string, a Attendance) (*Job, error) {
 	return jobOrError(c.farm.AttendJob(ctx, id, string(a)))
 }

@@ -129,11 +129,11 @@ func (h *JobHandle) Cancel(ctx context.Context) (*Job, error) {
 
 // Retry retries the failed and cancelled inputs of a job, each failed one in its own task, and
 // folds the new results. Existing results stay, and are not folded again. Retry returns the running
-// job, or an unchanged one if nothing had failed. From feature level 4, each input continues from its checkpoint.
+// job, or an unchanged one if nothing had failed. Each input continues from its checkpoint.
 // If farm no longer keeps some of the failed tasks, Retry retries the others, and returns the job with ErrNotFound.
 //
 // It returns ErrConflict while the job's tasks are being cancelled. If the job lacks the end of its
 // input, the error also matches ErrIncomplete: continue such a job with Map or [Client.ResumeJob].
 func (h *JobHandle) Retry(ctx context.Context) (*Job, error) {
-	return h.c.RetryJobWith(ctx, h.ID, RetryOptions{})
+	return h.c.RetryJobWithTimeout(ctx, h.ID, RetryOptions{}, 0)
 }

@@ -14,13 +14,13 @@ const NoLimit = record.NoLimit
 const MaxStopAfter = taskopts.MaxStopAfter
 
 // LimitJob lets at most n tasks of a job run at the same time, besides those of its fold. 0 and NoLimit remove the limit. Tasks
-// that already run continue, and a finished job keeps the limit for its retries. LimitJob needs feature level 4.
+// that already run continue, and a finished job keeps the limit for its retries.
 func (c *Client) LimitJob(ctx context.Context, id string, n int) (*Job, error) {
 	return jobOrError(c.farm.LimitJob(ctx, id, n))
 }
 
 // LimitFailures changes Map.StopAfter of an existing map. 0 and NoLimit remove the limit. A job that had none counts
-// from now on, and each retry of a job counts from 0. LimitFailures needs feature level 4.
+// from now on, and each retry of a job counts from 0.
 func (c *Client) LimitFailures(ctx context.Context, id string, stopAfter int) (*Job, error) {
 	return jobOrError(c.farm.LimitFailures(ctx, id, stopAfter))
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.
@@ -81,7 +80,7 @@ func (j *Job) Remaining() time.Duration {
 
 // RemoveJob removes a job that has ended, with its tasks, results, checkpoints, files and program. The namespace of its fold stays.
 // A new job can then have the same ID. If the context ends early, the farm completes the removal by itself, and another call
-// waits for that. RemoveJob needs feature level 4.
+// waits for that.
 //
 // The error is ErrConflict if the job has not ended, or if an unfinished task comes from it or depends on it.
 func (c *Client) RemoveJob(ctx context.Context, id string) error {
@@ -92,9 +91,6 @@ func (c *Client) RemoveJob(ctx context.Context, id string) error {
 }
 
 func (c *Client) removeJob(ctx context.Context, id string) error {
-	if err := c.conn.Require(ctx, feature.JobRemoval); err != nil {
-		return err
-	}
 	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
 	existed := err == nil
 	if !existed && !errors.Is(err, ErrNotFound) {

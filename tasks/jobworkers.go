@@ -102,7 +102,7 @@ func (j *Job) Suspects() (workers []string, retries int) {
 
 // RaiseRetries gives each input of an existing job at least n retries, from its next attempt on. A retry prefers another
 // worker. Inputs that have already failed run again only after JobHandle.Retry. Only the token that has opened the job can
-// call RaiseRetries, and it needs feature level 5.
+// call RaiseRetries.
 func (c *Client) RaiseRetries(ctx context.Context, id string, n int) (*Job, error) {
 	return jobOrError(c.farm.RaiseRetries(ctx, id, n))
 }

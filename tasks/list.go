@@ -47,7 +47,7 @@ func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Ta
 		return repeated || fn(t)
 	}
 	err := c.listIndexed(ctx, f, brief, once)
-	if !f.needsIndex() && (errors.Is(err, conn.ErrOlderFarm) || errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid)) { // a search is stricter
+	if !f.needsIndex() && (errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid)) { // a search is stricter
 		err = c.listRecords(ctx, f, brief, once)
 	}
 	if err != nil {
@@ -89,7 +89,7 @@ func (c *Client) listIndexed(ctx context.Context, f Filter, brief bool, fn func(
 	}
 }
 
-// listRecords lists tasks without an index: the node reads each one. All versions of farm can do that.
+// listRecords lists tasks without an index: the node reads each one.
 func (c *Client) listRecords(ctx context.Context, f Filter, brief bool, fn func(*api.Task) bool) error {
 	for from := ""; ; {
 		page, next, err := c.recordPage(ctx, f, brief, from)
@@ -107,7 +107,7 @@ func (c *Client) listRecords(ctx context.Context, f Filter, brief bool, fn func(
 
 // recordPage makes one request of listRecords.
 func (c *Client) recordPage(ctx context.Context, f Filter, brief bool, from string) (page []*api.Task, next string, err error) {
-	q, err := f.wire(ctx, c)
+	q, err := f.wire()
 	if err != nil {
 		return nil, "", err
 	}
@@ -116,8 +116,5 @@ func (c *Client) recordPage(ctx context.Context, f Filter, brief bool, from stri
 	if err != nil {
 		return nil, "", err
 	}
-	page = slices.DeleteFunc(r.GetTasks().GetTasks(), func(t *api.Task) bool { // older nodes ignore these conditions
-		return f.Parent != "" && t.GetParent() != f.Parent || f.By != "" && t.GetBy() != f.By
-	})
-	return page, r.GetTasks().GetNext(), nil
+	return r.GetTasks().GetTasks(), r.GetTasks().GetNext(), nil
 }

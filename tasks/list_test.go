@@ -1,11 +1,9 @@
 package tasks
 
 import (
-	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"farm/api"
 	"farm/internal/dev/faketime"
@@ -41,42 +39,6 @@ func TestListSearchesOnlyIfOneAnswerIsNotEnough(t *testing.T) {
 		for want, f := range map[string]Filter{"a": {Limit: 1}, "b": {Key: "b"}, "searched": {Limit: 2}} {
 			if list, err := c.List(testContext(t), f); err != nil || len(list) != 1 || list[0].ID != want {
 				t.Errorf("%v, %v; want task %s", list, err, want)
-			}
-		}
-	})
-}
-
-// An older node takes over after the first page. It would ignore new conditions, and so select too
-// many tasks.
-func TestListWithOlderLeader(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		c := dialSearchable(t, func(q *api.SearchTasks) *api.Reply {
-			if q.List.From == "" {
-				return listReply(&api.TaskList{Next: "more"}, "a")
-			}
-			return fake.Failure(api.Code_INVALID, "the call has no operation this farm knows")
-		})
-		if list, err := c.List(testContext(t), Filter{Queue: "q"}); err != nil || len(list) != 2 {
-			t.Errorf("%d tasks, %v", len(list), err)
-		}
-		for _, f := range []Filter{{Worker: "x"}, {Cause: "x"}, {ErrorText: "x"}, {Waiting: "x"}, {Since: time.Now()}, {Until: time.Now()}} {
-			if _, err := c.List(testContext(t), f); !errors.Is(err, errors.ErrUnsupported) {
-				t.Errorf("%+v: %v", f, err)
-			}
-		}
-	})
-}
-
-func TestUnknownCallIsUnsupported(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		for refusal, want := range map[*api.Error]error{
-			{Code: api.Code_INVALID, Reason: api.Reason_UNKNOWN_CALL, Message: "any words"}:                errors.ErrUnsupported,
-			{Code: api.Code_INVALID, Message: "unknown operation: the client may be newer than this farm"}: errors.ErrUnsupported,
-			{Code: api.Code_INVALID, Message: "any words"}:                                                 ErrInvalid,
-		} {
-			c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return &api.Reply{Error: refusal} })
-			if _, err := c.Search(testContext(t), Filter{}, ""); !errors.Is(err, want) {
-				t.Errorf("%v: got %v, want %v", refusal, err, want)
 			}
 		}
 	})

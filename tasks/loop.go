@@ -10,7 +10,6 @@ import (
 
 	"farm/api"
 	"farm/internal/work/awaited"
-	"farm/internal/work/feature"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
@@ -32,11 +31,10 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled parts and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Warnings name the variables in its namespaces that other work has changed since the loop began. At feature level 10,
-	// they name only the variables that the loop has changed too, and below it the namespaces that were set, restored or removed.
+	// Warnings name the variables in its namespaces that other work has changed since the loop began. For rounds at feature level 10,
+	// they name only the variables that the loop has changed too, and for earlier ones the namespaces that were set, restored or removed.
 	Warnings []string
-	// RoundWarnings has the first occurrence of each warning of the loop's tasks. Like the following
-	// fields, it needs feature level 10.
+	// RoundWarnings has the first occurrence of each warning of the loop's tasks.
 	RoundWarnings []string
 	// Value is the newest value of the first namespace's part, or empty. It is JSON, unless it is cut
 	// after 100 bytes or JSON cannot represent it. See also Client.LoopValues.
@@ -117,9 +115,6 @@ func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.St
 // Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest first.
 // They lack Failed, the warnings, the value and the figures of files. If their groups have several MiB, the older ones also lack their namespaces.
 func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
-	if hasLoops, err := c.conn.SeemsToHave(ctx, feature.RecordedSteps); !hasLoops {
-		return nil, err
-	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{}}}, false)
 	for _, x := range r.GetLoops().GetLoops() {
 		list = append(list, newLoop(x))
@@ -130,11 +125,8 @@ func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 // FinishedLoops returns the loops that have left Loops, and whose output, values or files the farm still
 // keeps. It returns at most 100, first those with the most files, and then those with the most output.
 // They lack Failed, the warnings and the value. DropLoop frees their space. Loops that have ended below
-// feature level 11 appear only if they have files, and nodes of earlier releases return none.
+// feature level 11 appear only if they have files.
 func (c *Client) FinishedLoops(ctx context.Context) (list []*Loop, err error) {
-	if hasJournals, err := c.conn.SeemsToHave(ctx, feature.LoopJournals); !hasJournals {
-		return nil, err
-	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{Finished: true}}}, false)
 	for _, x := range r.GetLoops().GetFinished() {
 		list = append(list, newLoop(x))
@@ -253,9 +245,6 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, error) {
 	if o.Rounds < 0 || o.Prepare != nil {
 		return nil, fmt.Errorf("%w: a loop has a positive number of rounds, and the same task for all namespaces, so no Prepare", ErrInvalid)
-	}
-	if err := v.c.conn.Require(ctx, feature.RecordedSteps); err != nil {
-		return nil, err
 	}
 	for _, name := range v.names {
 		if err := v.c.refuseIfHeld(ctx, name); err != nil {

@@ -31,7 +31,7 @@ type LoopFiles struct {
 	last    uint64                      // round that saveLastRound has written completely
 
 	journal      []byte              // LoopJournal.id, to which next belongs
-	memo         *deliver.RoundsMemo // for that journal; nil below feature level 11
+	memo         *deliver.RoundsMemo // for that journal; nil if it has no ID
 	gaveWayRound uint64              // the folder lacks files up to this round, because they have given way
 	earlierRound uint64              // files up to this round have given way, but an earlier download has written them
 	isDenied     bool                // the token may not report the received files
@@ -71,7 +71,7 @@ func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 // for these files. Of the rounds that have run below feature level 10, the farm has only the files
 // of the last one, and Save writes them when the loop has ended or stopped.
 //
-// From feature level 11 on, Save tells the farm which files it has written, if the token may change
+// Save tells the farm which files it has written, if the token may change
 // the loop. The farm removes such files when its disks run low. If the folder lacks them then, Save
 // writes all others, and each of its calls returns ErrNotFound. A memo in the user's cache folder
 // tells Save that an earlier LoopFiles has written them into the same folder.

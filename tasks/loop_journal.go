@@ -12,7 +12,6 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/feature"
 )
 
 // outputPoll is the interval at which LoopOutput asks a running loop for more.
@@ -39,13 +38,10 @@ type LoopOutputOptions struct {
 
 // LoopOutput returns the output of a loop's parts and messages, in the order in which these tasks
 // have ended. The farm keeps only its end, and a note marks each gap. If the loop has already succeeded
-// or stopped, the standard output of dropped rounds is left out. It needs feature level 10.
+// or stopped, the standard output of dropped rounds is left out.
 func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions) iter.Seq2[LoopText, error] {
 	return func(yield func(LoopText, error) bool) {
-		err := c.conn.Require(ctx, feature.LoopJournals)
-		if err == nil {
-			err = c.readOutput(ctx, id, o, func(t LoopText) bool { return yield(t, nil) })
-		}
+		err := c.readOutput(ctx, id, o, func(t LoopText) bool { return yield(t, nil) })
 		if err != nil {
 			yield(LoopText{}, err)
 		}
@@ -153,7 +149,7 @@ type LoopValue struct {
 }
 
 // LoopValues returns the values of the first namespace's part, as far as they are numbers. It returns
-// at most 1,000 evenly spaced rounds and the newest one, and none below feature level 10.
+// at most 1,000 evenly spaced rounds and the newest one, and none that has run below feature level 10.
 func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
 	x, err := c.readJournal(ctx, id, &api.JournalQuery{Series: true})
 	for i, round := range x.GetJournal().GetSeriesRounds() {
@@ -172,11 +168,8 @@ func (c *Client) readJournal(ctx context.Context, id string, q *api.JournalQuery
 }
 
 // RetryLoop continues a stopped or failed loop with its own code and options, and does not wait. Only
-// the token that has started the loop can do that. It needs feature level 10.
+// the token that has started the loop can do that.
 func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
-	if err := c.conn.Require(ctx, feature.LoopJournals); err != nil {
-		return nil, err
-	}
 	x, err := c.changeLoop(ctx, id, api.ChangeStep_RESUME)
 	if err != nil {
 		return nil, err

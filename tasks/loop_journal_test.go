@@ -21,9 +21,7 @@ func TestOutputOfAnEndedLoopLacksDroppedRounds(t *testing.T) {
 		faketime.Test(t, func(t *testing.T) {
 			c := dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
 				if c.GetStatus() != nil {
-					r := fake.Default(n, st, c)
-					r.GetStatus().Level = 10
-					return r
+					return fake.Default(n, st, c)
 				}
 				from := c.GetGetStep().GetJournal().GetFromEntry()
 				next := min(from+2, uint64(len(entries)))

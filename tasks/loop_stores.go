@@ -1,12 +1,10 @@
 package tasks
 
 import (
-	"context"
 	"fmt"
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 const (
@@ -19,7 +17,7 @@ const (
 )
 
 // checkStoreEvery checks the options of a step with StoreEvery.
-func (c *Client) checkStoreEvery(ctx context.Context, o *StepOptions) error {
+func checkStoreEvery(o *StepOptions) error {
 	switch {
 	case o.Rounds == 0:
 		return fmt.Errorf("%w: --store-every (StoreEvery) needs --rounds (Rounds)", ErrInvalid)
@@ -27,8 +25,7 @@ func (c *Client) checkStoreEvery(ctx context.Context, o *StepOptions) error {
 		const text = "%w: --store-every (StoreEvery) is %v, but must be positive and at most %v"
 		return fmt.Errorf(text, ErrInvalid, o.StoreEvery, maxStoreEvery)
 	}
-	// A node of an earlier release would ignore the option.
-	return c.conn.Require(ctx, feature.StoreEvery)
+	return nil
 }
 
 // readStores fills the fields of a loop with StoreEvery.

@@ -16,7 +16,6 @@ import (
 
 // storingNode has one loop. After a stop, its round takes the time round, and its store the time store.
 type storingNode struct {
-	level        uint64
 	round, store time.Duration
 	opened       atomic.Pointer[api.OpenStep]
 	stopped      atomic.Pointer[time.Time]
@@ -25,9 +24,7 @@ type storingNode struct {
 func (f *storingNode) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
-		r := fake.Default(n, st, c)
-		r.GetStatus().Level = f.level
-		return r
+		return fake.Default(n, st, c)
 	case *api.Call_OpenStep:
 		f.opened.Store(op.OpenStep)
 	case *api.Call_ChangeStep:
@@ -49,17 +46,15 @@ func (f *storingNode) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Re
 
 func TestStoreEveryIsChecked(t *testing.T) {
 	for _, row := range []struct {
-		level   uint64
 		options StepOptions
 		want    string
 	}{
-		{10, StepOptions{StoreEvery: time.Minute}, "needs --rounds"},
-		{10, StepOptions{StoreEvery: -time.Minute, Rounds: 5}, "must be positive"},
-		{10, StepOptions{StoreEvery: maxStoreEvery + 1, Rounds: 5}, "at most 24h"},
-		{9, StepOptions{StoreEvery: time.Minute, Rounds: 5}, "needs feature level 10"},
+		{StepOptions{StoreEvery: time.Minute}, "needs --rounds"},
+		{StepOptions{StoreEvery: -time.Minute, Rounds: 5}, "must be positive"},
+		{StepOptions{StoreEvery: maxStoreEvery + 1, Rounds: 5}, "at most 24h"},
 	} {
 		faketime.Test(t, func(t *testing.T) {
-			node := &storingNode{level: row.level}
+			node := &storingNode{}
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
 			_, err := c.View("a").Step(testContext(t), Task{Source: "1"}, row.options)
 			if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), row.want) || node.opened.Load() != nil {
@@ -80,7 +75,7 @@ func TestCancelledLoopWaitsForItsStore(t *testing.T) {
 		"without the flag": {0, 2 * cancelTime, 0, Running},
 	} {
 		faketime.Test(t, func(t *testing.T) {
-			node := &storingNode{level: 10, round: row.round, store: row.store}
+			node := &storingNode{round: row.round, store: row.store}
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
 			ctx, cancel := context.WithCancel(t.Context())
 			o := StepOptions{Rounds: 99, StoreEvery: row.every, Cancel: true, Watch: func(*Loop) { cancel() }}
@@ -96,7 +91,7 @@ func TestCancelledLoopWaitsForItsStore(t *testing.T) {
 func TestOwnerOfTheFarmWaitsForTheStoreWithoutALimit(t *testing.T) {
 	for end, want := range map[error]State{context.Canceled: Cancelled, context.DeadlineExceeded: Running} {
 		faketime.Test(t, func(t *testing.T) {
-			node := &storingNode{level: 10, round: 2 * maxStoreWait, store: 2 * maxStoreWait}
+			node := &storingNode{round: 2 * maxStoreWait, store: 2 * maxStoreWait}
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
 			ctx, cancel := context.WithTimeout(awaited.UntilStored(t.Context()), time.Second)
 			defer cancel()

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
@@ -43,7 +42,7 @@ func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (war
 		return nil, nil
 	}
 	if x.StoreEvery != 0 && o.StoreEvery == 0 {
-		v.c.warnOfLostInterval(ctx, x, t, o)
+		warnOfLostInterval(ctx, x, o)
 	}
 	warnings = v.c.warningsOfRepetition(ctx, x, o.Rounds)
 	for _, warning := range warnings {
@@ -52,24 +51,13 @@ func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (war
 	return warnings, nil
 }
 
-// warnOfLostInterval names the consequences of a command that lacks the StoreEvery of its loop.
-func (c *Client) warnOfLostInterval(ctx context.Context, x *api.Step, t *Task, o *StepOptions) {
+// warnOfLostInterval warns of a command that lacks the StoreEvery of its running loop. The user may
+// only want to watch.
+func warnOfLostInterval(ctx context.Context, x *api.Step, o *StepOptions) {
 	hasEnded := x.Agreed || x.Done >= uint64(o.Rounds)
-	staysFailed := State(x.State) == Failed && o.Resume == nil
-	if hasEnded || staysFailed {
-		return
-	}
-	if State(x.State) == Running { // the user may only want to watch
+	if !hasEnded && State(x.State) == Running {
 		tellOrWarn(ctx, "warning: this command lacks --store-every (StoreEvery), so loop %s stores after each task from now on; "+
 			"to keep its speed, repeat the command with --store-every %v", x.Id, time.Duration(x.StoreEvery))
-	}
-	if len(t.Args) == 0 {
-		return
-	}
-	// An error recurs in the request that opens the loop.
-	if keeps, err := c.conn.Has(ctx, feature.LastingArguments); err == nil && !keeps {
-		tellOrWarn(ctx, "warning: without --store-every (StoreEvery), the messages of loop %s can lack its --arg (Args) "+
-			"below feature level %d: if they read an argument, the result is wrong", x.Id, feature.LastingArguments.Level())
 	}
 }
 
@@ -128,9 +116,6 @@ func keepsResultsOfLoop(history []VersionChanges, id string) (keeps bool) {
 // skipMessage removes a failed message for which a loop waits. refusal is the answer to the usual
 // removal, which remains if the task is no such message.
 func (c *Client) skipMessage(ctx context.Context, id string, refusal error) error {
-	if known, _ := c.conn.SeemsToHave(ctx, feature.RestartedScripts); !known {
-		return refusal
-	}
 	_, err := c.changeStep(ctx, id, api.ChangeStep_SKIP)
 	switch {
 	case errors.Is(err, ErrNotFound):

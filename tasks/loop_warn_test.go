@@ -39,37 +39,32 @@ func TestKeepsResultsOfLoop(t *testing.T) {
 }
 
 // clientOfLoop returns the client of a farm that answers all calls except the status with one loop.
-func clientOfLoop(t *testing.T, level uint64, x *api.Step) *Client {
+func clientOfLoop(t *testing.T, x *api.Step) *Client {
 	return dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
 		if c.GetStatus() == nil {
 			return &api.Reply{Result: &api.Reply_Step{Step: x}}
 		}
-		r := fake.Default(n, st, c)
-		r.GetStatus().Level = level
-		return r
+		return fake.Default(n, st, c)
 	}))
 }
 
 func TestWarningsOfALostInterval(t *testing.T) {
-	const slow, wrong = "stores after each task", "can lack its --arg"
+	const slow = "stores after each task"
 	for _, row := range []struct {
-		level uint64
 		state State
 		done  uint64
 		every time.Duration
 		want  []string
 	}{
-		{level: 11, state: Running, want: []string{slow}},
-		{level: 10, state: Running, want: []string{slow, wrong}},
-		{level: 10, state: Running, every: time.Second},
-		{level: 10, state: Cancelled, want: []string{wrong}},
-		{level: 11, state: Cancelled},
-		{level: 10, state: Failed},
-		{level: 10, state: Succeeded, done: 9},
+		{state: Running, want: []string{slow}},
+		{state: Running, every: time.Second},
+		{state: Cancelled},
+		{state: Failed},
+		{state: Succeeded, done: 9},
 	} {
 		faketime.Test(t, func(t *testing.T) {
 			x := &api.Step{Id: "heat", Age: 1, State: string(row.state), Rounds: 9, Done: row.done, StoreEvery: int64(time.Minute)}
-			c := clientOfLoop(t, row.level, x)
+			c := clientOfLoop(t, x)
 			var told []string
 			ctx := remark.To(t.Context(), func(text string) { told = append(told, text) })
 			task := &Task{ID: "heat", Args: map[string]string{"rate": "2"}}

@@ -38,10 +38,10 @@ type Map struct {
 	Source string
 	Call   string
 	// Handler, instead of Call, is the name of a handler to call for each input, each time in a task of
-	// its own. Source, Files and Strict are then only for the fold. It needs feature level 3.
+	// its own. Source, Files and Strict are then only for the fold.
 	Handler string
 	// Program is a compiled Go package that has the function Call. See Client.Build. FoldCall is then also
-	// a function of that package, unless Source declares it. Programs and commands need feature level 3.
+	// a function of that package, unless Source declares it.
 	Program *Program
 	// Command, instead of Call, is a command line to run for each input, each time in a task of its own. {} stands
 	// for the input, and {NAME} for a member of an input that is an object; docs/commands.md lists all
@@ -53,7 +53,7 @@ type Map struct {
 	Env     map[string]string
 	// Here runs each Command in the current folder of this process, with its search paths, home and locale. Only workers
 	// that see the same folder get the tasks. No file travels, so Shared and InputFiles only declare files. It needs
-	// feature level 4, and a file in the folder .farm-here until all inputs have succeeded. See docs/commands.md.
+	// a file in the folder .farm-here until all inputs have succeeded. See docs/commands.md.
 	Here bool
 	// Shared, KeepFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
 	// ResultOptions for the kept files.
@@ -75,7 +75,7 @@ type Map struct {
 	// A key that ends with a slash is an empty folder.
 	Supplied map[string]SuppliedFile `json:"-"`
 	// Reuse gives an input of a program or command the result and the files of a kept successful task of the same token
-	// that had the same work. Each input then has a task of its own. It needs feature level 4. See docs/jobs.md for
+	// that had the same work. Each input then has a task of its own. See docs/jobs.md for
 	// what farm compares, and Job.Reused and MapRun.Doubts.
 	Reuse bool
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
@@ -93,7 +93,7 @@ type Map struct {
 	Continue bool
 	// Engine executes the code. See Task.Engine. An existing FoldNamespace keeps its own engine.
 	Engine string
-	// Args are named texts that the code can read, from feature level 4 on also that of the fold.
+	// Args are named texts that the code can read, also that of the fold.
 	Args map[string]string
 	// Files are the files that the code of each task can read by name, with farm.ReadFile. The
 	// limit is MaxFiles bytes together. The job stores them once for all tasks. For a program or
@@ -105,18 +105,17 @@ type Map struct {
 	Chunk int
 	// Concurrency is the number of inputs that can run at the same time, on all workers together. The farm keeps
 	// it with the job, see Client.LimitJob. With 0, a new job has no limit and a continued one keeps its limit;
-	// NoLimit removes that. A limit needs feature level 4.
+	// NoLimit removes that.
 	Concurrency int
 	// StopAfter stops the job when this many inputs have failed after their retries. The farm then cancels all inputs
 	// behind the last of them, lets the earlier ones finish, and ends the job as cancelled. With 0, a new job never
 	// stops and a continued one keeps its limit; NoLimit removes that. The map ends with ErrStopped. For
-	// MapRun.Submit, a limit needs feature level 4 and is at most MaxStopAfter.
+	// MapRun.Submit, a limit is at most MaxStopAfter.
 	StopAfter int
 	// Speculate says whether an input that runs much longer than the others gets a second attempt on an idle worker. The
 	// first success counts, and farm stops the other attempt. That has two dangers. The attempts can damage a file that both
 	// write, so farm refuses Here, and starts no second attempt with a grant to write. And random results are biased towards
 	// the draws that are quick to compute. With nil, a new job does not speculate, and a continued job keeps its choice.
-	// new(true) needs feature level 5.
 	Speculate *bool
 	// Timeout and Retries apply to each input.
 	Timeout  time.Duration
@@ -298,7 +297,7 @@ func (r *MapRun) Preview(ctx context.Context) ([]string, error) {
 // Submit hands the whole map over to the farm. After a nil error every input is in a durable task,
 // and the job no longer needs this program. Follow it with JobHandle.Wait, and read its results
 // with JobHandle.Results. If Submit fails, it cancels the job, except as Results describes. It never waits
-// for a worker, from feature level 4 on. The error is ErrStopped if the job stops before it has all inputs.
+// for a worker. The error is ErrStopped if the job stops before it has all inputs.
 //
 // Submit does not see results, so Chunk 0 begins with small batches and lets them grow. While the
 // queue is full, Submit waits.

@@ -23,7 +23,7 @@ func (r *MapRun) describe() *describe.Map {
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate,
 	}
 	// The tasks of a map are private, and Engine applies to its fold only in an empty namespace. So
-	// Engine can state the default, which the check of the code and earlier workers then use too.
+	// Engine can state the default, which the check of the code then uses too.
 	if m.Spec.Engine == "" && conn.HasCell(m.Spec) {
 		m.Spec.Engine = r.c.conn.DefaultEngine
 	}

@@ -9,18 +9,17 @@ import (
 
 // beginFold lets the farm execute the program in the fold's namespace, so that its variables have their initial
 // values. If the map continues an earlier one with the same ID, beginFold changes nothing. It is describe.Map.BeginFold.
-func (r *MapRun) beginFold(ctx context.Context, source string, farmWaits bool) (isNew bool, err error) {
+func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err error) {
 	s := &r.spec
 	resets := !s.Continue && (source != "" || len(s.Command) == 0)
-	if s.FoldNamespace == "" || (!resets && !farmWaits) {
+	if s.FoldNamespace == "" {
 		return false, nil
 	}
 	job, err := r.c.farm.Job(ctx, r.ID)
 	isNew = errors.Is(err, ErrNotFound)
 	switch {
-	case isNew && farmWaits:
-		r.dropFailedBegin(ctx)
 	case isNew:
+		r.dropFailedBegin(ctx)
 	case err != nil:
 		return false, err
 	case resets && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
@@ -29,11 +28,11 @@ func (r *MapRun) beginFold(ctx context.Context, source string, farmWaits bool) (
 	if !resets {
 		return isNew, nil
 	}
-	return isNew, r.resetFold(ctx, source, farmWaits)
+	return isNew, r.resetFold(ctx, source)
 }
 
-// resetFold submits the task that gives the fold its fresh variables. It waits for that task unless the job does.
-func (r *MapRun) resetFold(ctx context.Context, source string, farmWaits bool) error {
+// resetFold submits the task that gives the fold its fresh variables. The job waits for that task.
+func (r *MapRun) resetFold(ctx context.Context, source string) error {
 	s := &r.spec
 	engine := s.Engine
 	if engine != "" { // a namespace with content keeps its own engine
@@ -46,15 +45,8 @@ func (r *MapRun) resetFold(ctx context.Context, source string, farmWaits bool) e
 		}
 	}
 	begin := Task{ID: beginID(r.ID), Namespace: s.FoldNamespace, Source: source, Engine: engine, Args: s.Args, Files: s.cellFiles(), Timeout: s.Timeout}
-	if farmWaits {
-		// The job reports a failure. Nobody may advise a retry, which could reset the total of a later job.
-		_, err := r.c.Submit(awaited.Context(ctx), begin)
-		return err
-	}
-	_, err := r.c.Run(ctx, begin)
-	if failed := (*TaskError)(nil); errors.As(err, &failed) {
-		_ = r.c.Drop(ctx, begin.ID) // so that a map with the same ID can start with corrected code
-	}
+	// The job reports a failure. Nobody may advise a retry, which could reset the total of a later job.
+	_, err := r.c.Submit(awaited.Context(ctx), begin)
 	return err
 }
 

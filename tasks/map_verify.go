@@ -40,7 +40,7 @@ func newFinding(f *api.Finding) Finding { return Finding{f.Code, f.Function, f.M
 //
 // Results and Submit check the options, the code and the files too, before anything runs. But they find a wrong input, such as one
 // without a member that the command names, only after the earlier inputs have started. So call Verify first if the inputs can be read
-// twice, as with Values. The check of the code needs feature level 5; an older farm gives the warning unchecked.
+// twice, as with Values.
 func (r *MapRun) Verify(ctx context.Context) (warnings []Finding, err error) {
 	m := r.describe()
 	found, err := check.WithInputs(ctx, r.c.farm, m)

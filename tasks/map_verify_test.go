@@ -8,16 +8,11 @@ import (
 	"farm/internal/dev/faketime"
 )
 
-// A farm below level 5 gets no CheckCode, so its maps start as before. Their inputs are checked all the same.
-func TestVerifyOnAnOlderFarm(t *testing.T) {
+func TestVerifyChecksTheLastInput(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		s, c := startStore(t)
-		warnings, err := c.Map(Map{Source: "func F(", Call: "F"}, Values([]int{1})).Verify(testContext(t))
-		if err != nil || len(warnings) != 1 || warnings[0].Code != "unchecked" {
-			t.Errorf("got %v, %v", warnings, err)
-		}
 		rows := []map[string]int{{"to": 1}, {"to": 2}, {"cc": 3}}
-		_, err = c.Map(Map{Command: []string{"mail", "{to}"}}, Values(rows)).Verify(testContext(t))
+		_, err := c.Map(Map{Command: []string{"mail", "{to}"}}, Values(rows)).Verify(testContext(t))
 		if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "input 2") {
 			t.Errorf("a wrong last input: %v", err)
 		}

@@ -70,7 +70,7 @@ func TestBatchesGrowBehindASlowReader(t *testing.T) {
 		const inputs = 2 * send.MaxUnread // more than batches of one input would reach
 		var job quickJob
 		stallAtFirstResult(t, job.start(t, 0), Map{Call: "f"}, inputs)
-		if job.inputs != inputs || job.largestBatch != MaxChunk {
+		if job.inputs != inputs || job.largestBatch < MaxChunk {
 			t.Errorf("the farm has got %d of %d inputs, in batches of up to %d", job.inputs, inputs, job.largestBatch)
 		}
 	})

@@ -10,7 +10,6 @@ import (
 	"farm/internal/program/unsent"
 	"farm/internal/run/program/protocol"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace/value"
 	"farm/tasks/internal/cargo"
@@ -55,7 +54,7 @@ func (t *Task) callsDeployment() bool {
 //	sums, err := tasks.CallEach[model.Sums](ctx, view, program.Method("Shard.Assign", centres))
 //
 // Method copies the arguments, which can have 64 MiB together. They and the result travel exactly, with unexported fields
-// and without JSON. The submission reports an argument that cannot travel. Methods need feature level 6.
+// and without JSON. The submission reports an argument that cannot travel.
 func (p *Program) Method(name string, args ...any) Task {
 	t := Method(name, args...)
 	t.Program = p
@@ -108,7 +107,7 @@ func (t *Task) addMethod(s *api.Submit) error {
 	if t.Program == nil && t.content().Arguments == nil {
 		s.Kind = "" // the leader adds it. A submission without a kind has no attachments, so it takes the short way of a cell
 	}
-	s.Needs = kinds.WithLevel(s.Needs, feature.Methods.Level())
+	s.Needs = kinds.WithLevel(s.Needs, kinds.MethodsLevel)
 	return kinds.CheckMethod(t.Call, t.Job, len(t.Inputs))
 }
 

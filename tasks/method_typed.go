@@ -137,7 +137,7 @@ func decodeMethodResult(info *Info, method string, out any) error {
 
 // checkCallOfOwner returns ErrConflict unless the task that holds the unique key of t makes the same call.
 func (c *Client) checkCallOfOwner(ctx context.Context, t *Task, owner *Info) error {
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: owner.ID}}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: owner.ID}}}, false)
 	if err != nil {
 		return fmt.Errorf("input of task %s: %w", owner.ID, err)
 	}

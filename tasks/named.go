@@ -8,7 +8,6 @@ import (
 	"log/slog"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
@@ -18,7 +17,7 @@ import (
 // [Var.Push] and [Var.Scatter], is set only once under that ID, even if it has changed since. The same ID with another value
 // is ErrConflict. A call that is skipped says so with log/slog. A step of the view gets the ID, unless its task has one.
 //
-// The farm remembers the ID for 7 days, and from feature level 10 for as long as a later loop in these namespaces.
+// The farm remembers the ID for 7 days, and for as long as a later loop in these namespaces.
 func (v *View) WithID(id string) *View {
 	w := *v
 	w.id = id
@@ -38,9 +37,6 @@ func (n *Namespace) nameChange(ctx context.Context, q *api.SetKey, value []byte)
 	if n.id == "" {
 		q.Id = NewID()
 		return nil
-	}
-	if err := n.c.conn.Require(ctx, feature.Requests); err != nil {
-		return err
 	}
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
 	q.Id = fmt.Sprintf("%s%.12x", q.Request, sha256.Sum256(value))

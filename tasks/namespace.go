@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
 	"farm/namespace/value"
@@ -80,7 +79,7 @@ func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode v
 	if err := n.check(); err != nil {
 		return err
 	}
-	x, err := n.c.encode(ctx, v, mode)
+	x, err := encode(v, mode)
 	if err != nil {
 		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
 	}
@@ -107,21 +106,15 @@ func (n *Namespace) changeID(request, key string, value json.RawMessage) string 
 
 // SetJSONAs is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is any text that names this
 // change. While farm keeps the task of the first call, a repetition has no effect, even if the variable has changed since.
-// The same request with another key or value is ErrConflict, or a new change below feature level 4.
+// The same request with another key or value is ErrConflict.
 func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
 	q := &api.SetKey{Id: n.changeID(request, key, value)}
-	known, err := n.c.conn.Has(ctx, feature.Requests)
-	if err != nil {
+	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the task of an earlier release can have this ID, without a request
+	case errors.Is(err, ErrNotFound):
+		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
+		q.Id = q.Request + q.Id
+	case err != nil:
 		return err
-	}
-	if known {
-		switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the first call can have come before that level
-		case errors.Is(err, ErrNotFound):
-			q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
-			q.Id = q.Request + q.Id
-		case err != nil:
-			return err
-		}
 	}
 	return n.setValue(ctx, key, &sentValue{data: value}, q)
 }
@@ -190,18 +183,15 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 }
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
-// before. Its timers without a name stay, and can create it again; from feature level 8, Drop logs a warning that names them. So do Restore
+// before. Its timers without a name stay, and can create it again; Drop logs a warning that names them. So do Restore
 // and Fork, which neither change nor copy timers.
 func (n *Namespace) Drop(ctx context.Context) error {
 	return n.drop(ctx, false)
 }
 
 // DropWithTimers is like Drop, but the same commit cancels the timers of the namespace, and the messages that its methods have
-// sent to it. The token must apply to all of them. It needs feature level 8.
+// sent to it. The token must apply to all of them.
 func (n *Namespace) DropWithTimers(ctx context.Context) error {
-	if err := n.c.conn.Require(ctx, feature.TimerRemoval); err != nil {
-		return fmt.Errorf("remove %s: %w", n.name, err)
-	}
 	return n.drop(ctx, true)
 }
 
@@ -298,7 +288,7 @@ type NamespaceInfo struct {
 	Name             string
 	Version          uint64 // number of committed changes
 	Epoch            uint64 // number of times that the namespace was assigned to a worker
-	Engine           string // engine of its cells; empty in the lists of farms before release 0.10
+	Engine           string // engine of its cells
 	Worker           string // worker that has loaded it, or empty
 	Items            int    // number of stored items: variables, declarations, imports, and the engine if a task named one
 	Bytes            int64  // size of the items, in bytes
@@ -355,7 +345,7 @@ func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[str
 }
 
 // Namespaces returns the namespaces whose names match a pattern with '*' and '?', sorted by name.
-// An empty pattern matches all. From feature level 8, the pattern can be any selection as for Select.
+// An empty pattern matches all. The pattern can be any selection as for Select.
 func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceInfo, error) {
 	var all []*NamespaceInfo
 	for cursor := ""; ; {
@@ -375,7 +365,7 @@ func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceIn
 // the cursor of the further namespaces, or empty if there are none.
 func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (page []*NamespaceInfo, next string, err error) {
 	if !isOnePattern(pattern) { // every node knows those
-		if err := c.checkGroupFilter(ctx, pattern); err != nil {
+		if err := checkGroupFilter(pattern); err != nil {
 			return nil, "", fmt.Errorf("list namespaces: %w", err)
 		}
 	}

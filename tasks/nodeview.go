@@ -25,8 +25,7 @@ type NodeView struct {
 }
 
 // Views asks each node at addrs, and each member that they name, for its view of the cluster. It
-// returns one view for each address when all have answered or ctx has ended. Nodes of older
-// versions do not report which members they reach.
+// returns one view for each address when all have answered or ctx has ended.
 func Views(ctx context.Context, addrs ...string) []NodeView { return Options{}.Views(ctx, addrs...) }
 
 // Views is like the function Views, with the token of these options.

@@ -16,7 +16,7 @@ func TestHandlerKeepsItsUnitsUntilItReturns(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		mux, began, proceed := NewMux(), make(chan string, 3), make(chan struct{})
 		defer close(proceed)
-		Handle(mux, "deaf", func(ctx context.Context, _ int) (int, error) {
+		Declare[int, int]("deaf", Task{}).Handle(mux, func(ctx context.Context, _ int) (int, error) {
 			a := FromContext(ctx)
 			began <- fmt.Sprint(a.Task, " ", a.CPUs, a.Memory, a.Resources)
 			clear(a.Resources["gpu"]) // this must not confuse the worker

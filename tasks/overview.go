@@ -68,13 +68,13 @@ type WaitingGroup struct {
 	Task   string    // ID of the oldest task
 	Oldest time.Time // submission of that task
 	Stuck  bool      // somebody must act, for example start a worker or resume the queue
-	Cause  string    // code of the reason, as in JobWait; empty unless the leader supports feature level 6
+	Cause  string    // code of the reason, as in JobWait
 }
 
 // Overview returns the activity of each queue, the causes of failures and the reasons for waiting.
 // It is cheap enough for a call every second.
 func (c *Client) Overview(ctx context.Context) (*Overview, error) {
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("overview: %w", err)
 	}
@@ -84,9 +84,6 @@ func (c *Client) Overview(ctx context.Context) (*Overview, error) {
 		Tasks:         TaskCounts{count(Queued), count(Running), count(Succeeded), count(Failed), count(Cancelled)},
 		OtherFailures: int(count(Failed)), OtherWaiting: int(count(Queued))}
 	for _, q := range v.GetQueues() {
-		if q.Sleeping == 0 { // older leaders send only these
-			q.OldestDue, q.OldestDueTask = q.Oldest, q.OldestTask
-		}
 		o.Queues = append(o.Queues, QueueActivity{Name: q.Name, Paused: q.Paused, Queued: int(q.Queued), Running: int(q.Running), Parked: int(q.Parked),
 			Sleeping: int(q.Sleeping), OldestDue: unixTime(q.OldestDue), OldestDueTask: q.OldestDueTask,
 			Oldest: unixTime(q.Oldest), OldestTask: q.OldestTask, Succeeded: newSeries(q.Succeeded), Failed: newSeries(q.Failed), Retried: newSeries(q.Retried)})

@@ -3,7 +3,6 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -16,11 +15,11 @@ import (
 
 // Retry runs a failed or cancelled task again, under the same ID. Its attempts keep counting, and
 // it has all its Retries again. It goes to the end of its queue. A deadline from Within starts
-// again; a Deadline in the past no longer applies. From feature level 9, the timer of an object keeps a
+// again; a Deadline in the past no longer applies. The timer of an object keeps a
 // start time that has not come yet. Other delayed tasks run at once.
 //
 // If an unfinished task waits for its next attempt after a failure or a snooze, Retry ends that wait and
-// changes nothing else. That needs feature level 5. From level 7 it also ends each wait for a change of a namespace.
+// changes nothing else. It also ends each wait for a change of a namespace.
 // Retry has no effect on other unfinished tasks.
 //
 // If the failure has dropped rounds of a loop with StoreEvery, the loop repeats them with new task IDs.
@@ -42,7 +41,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // task that has kept files, once its job has ended, which makes space for other files. Dropping a task that
 // does not exist has no effect. Errors include ErrConflict for any other task; Purge removes succeeded ones.
 //
-// From feature level 10, a job keeps its results and can still retry its inputs. So its failed or cancelled task
+// A job keeps its results and can still retry its inputs. So its failed or cancelled task
 // leaves the lists and the problems, but keeps its ID until its job is removed, or until it expires.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	before := c.taskForRemark(ctx, id)
@@ -150,7 +149,7 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 		})
 		remark.Tell(ctx, removed.Removal())
 		if removed[source.Job] > 0 {
-			c.remarkOnKeptFailures(ctx)
+			remarkOnKeptFailures(ctx)
 		}
 		if replies > 0 {
 			remark.Tell(ctx, fmt.Sprintf("the removed tasks include replies (%d), for which their objects may now wait for ever", replies))
@@ -195,36 +194,12 @@ func (c *Client) changeTasks(ctx context.Context, change string, ids []string, y
 // of the refusal, or nil.
 func (c *Client) changeBatch(ctx context.Context, q *api.ChangeTasks) (refused []error, err error) {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeTasks{ChangeTasks: q}}, false)
-	switch {
-	case errors.Is(err, ErrInvalid) && q.Change != "purge": // older nodes accept only requests for one task
-		return c.changeEach(ctx, q)
-	case err != nil:
+	if err != nil {
 		return nil, err
 	}
 	refused = make([]error, len(q.Ids))
 	for _, x := range r.GetRefusals().GetRefusals() {
 		refused[x.Index] = conn.ReplyError(x.Error)
-	}
-	return refused, nil
-}
-
-// changeEach is changeBatch with a separate request for each task.
-func (c *Client) changeEach(ctx context.Context, q *api.ChangeTasks) (refused []error, err error) {
-	for _, id := range q.Ids {
-		one := &api.Call{}
-		switch q.Change {
-		case "cancel":
-			one.Op = &api.Call_Cancel{Cancel: &api.Cancel{Id: id}}
-		case "retry":
-			one.Op = &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: q.Request}}
-		default:
-			one.Op = &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}
-		}
-		_, err := c.conn.Do(ctx, one, false)
-		if err != nil && !errors.Is(err, ErrConflict) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrLimit) && !errors.Is(err, ErrInvalid) {
-			return refused, err
-		}
-		refused = append(refused, err)
 	}
 	return refused, nil
 }
@@ -238,7 +213,6 @@ type parkedTask struct {
 	heard, final bool // see RetriedAnswers
 	keepsStart   bool // its start time has not come, and a retry waits for it
 	cautions     []string
-	isUnexamined bool // see lacksCautions
 	source       source.Source
 }
 
@@ -253,7 +227,7 @@ func (c *Client) parked(ctx context.Context, f Filter) ([]parkedTask, error) {
 		from := source.Named(t.GetSource())
 		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(),
 			heard: t.GetHeard(), final: t.GetFinalAnswer(), source: from, keepsStart: isEarly(t) && from.KeepsStart(),
-			cautions: knownCautions(t), isUnexamined: lacksCautions(t)})
+			cautions: t.GetCautions().GetCodes()})
 		return true
 	})
 	slices.Reverse(list)

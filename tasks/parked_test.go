@@ -43,23 +43,24 @@ func (f *failedTasksFarm) answer(_ *fake.Node, _ *fake.Stream, c *api.Call) *api
 			list.Next = fmt.Sprint(to)
 		}
 		return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
-	case *api.Call_RetryTask:
-		return f.did(op.RetryTask.Id)
-	case *api.Call_DropTask:
-		return f.did(op.DropTask.Id)
+	case *api.Call_ChangeTasks:
+		return f.change(op.ChangeTasks.Ids)
 	}
 	return fake.Failure(api.Code_INVALID, "unknown")
 }
 
-func (f *failedTasksFarm) did(id string) *api.Reply {
-	f.done = append(f.done, id)
-	switch {
-	case strings.HasPrefix(id, "bad"):
-		return fake.Failure(api.Code_CONFLICT, id)
-	case strings.HasPrefix(id, "broken"):
-		return fake.Failure(api.Code_UNAVAILABLE, id)
+func (f *failedTasksFarm) change(ids []string) *api.Reply {
+	refusals := &api.Refusals{}
+	for i, id := range ids {
+		f.done = append(f.done, id)
+		switch {
+		case strings.HasPrefix(id, "bad"):
+			refusals.Refusals = append(refusals.Refusals, &api.Refusal{Index: uint32(i), Error: &api.Error{Code: api.Code_CONFLICT, Message: id}})
+		case strings.HasPrefix(id, "broken"):
+			return fake.Failure(api.Code_UNAVAILABLE, id)
+		}
 	}
-	return &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: id, State: "queued"}}}
+	return &api.Reply{Result: &api.Reply_Refusals{Refusals: refusals}}
 }
 
 func newParkedFarm(t *testing.T) (*failedTasksFarm, *Client) {
@@ -116,13 +117,15 @@ func TestRetryAll(t *testing.T) {
 		if n := len(f.done); n == 0 || n > 4 {
 			t.Errorf("%d were dropped after the consumer stopped", n)
 		}
-		f.tasks = []*api.Task{{Id: "a", State: "failed"}, {Id: "broken", State: "failed", After: []string{"a"}}, {Id: "bad", State: "failed", After: []string{"a"}}}
-		got = nil
-		for id, err := range c.RetryAll(testContext(t), Filter{}) {
-			got = append(got, fmt.Sprint(id, " ", errors.Is(err, ErrConflict), errors.Is(err, ErrUnavailable)))
-		}
-		if want := []string{"a false false", "bad true false", " false true"}; !slices.Equal(got, want) {
-			t.Errorf("%q, want %q", got, want)
+		for second, want := range map[string][]string{"bad": {"a false false", "bad true false"}, "broken": {" false true"}} {
+			f.tasks = []*api.Task{{Id: "a", State: "failed"}, {Id: second, State: "failed", After: []string{"a"}}}
+			got = nil
+			for id, err := range c.RetryAll(testContext(t), Filter{}) {
+				got = append(got, fmt.Sprint(id, " ", errors.Is(err, ErrConflict), errors.Is(err, ErrUnavailable)))
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%q, want %q", got, want)
+			}
 		}
 		for id, err := range c.RetryAll(testContext(t), Filter{State: Succeeded}) {
 			if id != "" || !errors.Is(err, ErrInvalid) {

@@ -17,13 +17,6 @@ import (
 func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Variable, err error) {
 	err = n.readVariable(ctx, key, func(r *api.Reply) error {
 		a := r.GetVariable()
-		if a.GetJson() != nil { // from a node of an older version
-			v, err = n.newVariable(ctx, key, r)
-			if err == nil && maxBytes > 0 && len(v.JSON) > maxBytes {
-				return fmt.Errorf("%w: its JSON has more than %d bytes", ErrLimit, maxBytes)
-			}
-			return err
-		}
 		unit, err := n.encodedValue(ctx, a)
 		if err != nil {
 			return err

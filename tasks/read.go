@@ -8,7 +8,6 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 )
 
@@ -32,7 +31,7 @@ const readGrace = time.Second
 //
 // Errors include ErrNotFound for a missing object, ErrNoMethod, ErrConflict for a method without the
 // mark, ErrNoRoom and ErrTimeout. If the method fails, ReadObject returns the Info and a *TaskError, whose
-// kind is "not-allowed" if the method has changed a field or sent a message. Reads need feature level 9.
+// kind is "not-allowed" if the method has changed a field or sent a message.
 func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	q, err := t.readRequest()
 	if err != nil {
@@ -42,9 +41,6 @@ func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	timeout := min(cmp.Or(max(t.Timeout, 0), taskopts.ReadTimeout), taskopts.MaxReadTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout+readGrace)
 	defer cancel()
-	if err := c.conn.Require(ctx, feature.Reads); err != nil {
-		return nil, err
-	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ReadObject{ReadObject: q}}, true)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", t.Namespace, err)

@@ -23,19 +23,14 @@ func TestTimeoutOfAReadNeedsNoLeader(t *testing.T) {
 	})
 }
 
-// Release 0.9 has written these messages, and states no reason.
-func TestReadTellsAMissingMethodFromAMissingObjectOnOlderNodes(t *testing.T) {
-	for message, lacksMethod := range map[string]bool{
-		`namespace a has no deployment: use "farm deploy"`:                                          true,
-		`version 1 of the deployment a has no method A.B: "farm deployment show" lists the methods`: true,
-		"there is no object a": false,
-	} {
+func TestReadTellsAMissingMethodFromAMissingObject(t *testing.T) {
+	for reason, lacksMethod := range map[api.Reason]bool{api.Reason_NO_METHOD: true, api.Reason_REASON_UNSPECIFIED: false} {
 		faketime.Test(t, func(t *testing.T) {
-			node := fake.Start(t, func(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
+			node := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
 				if c.GetStatus() != nil {
-					return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: 9}}}
+					return fake.Default(n, st, c)
 				}
-				return fake.Failure(api.Code_NOT_FOUND, message)
+				return &api.Reply{Error: &api.Error{Code: api.Code_NOT_FOUND, Reason: reason, Message: "any words"}}
 			})
 			_, err := dialFake(t, Options{}, node).ReadObject(testContext(t), Task{Namespace: "a", Call: "A.B"})
 			if !errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoMethod) != lacksMethod {

@@ -3,17 +3,14 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
-	"farm/tasks/internal/conn"
 )
 
 // This file has the remarks that follow the removal of tasks and namespaces.
@@ -51,24 +48,16 @@ func (c *Client) removeSucceeded(ctx context.Context, change string, f Filter, w
 }
 
 // remarkOnKeptFailures explains what remains of the failed or cancelled tasks of jobs after their removal.
-func (c *Client) remarkOnKeptFailures(ctx context.Context) {
-	if !remark.Wanted(ctx) {
-		return
-	}
-	idsOfRemoved := "it also keeps their IDs"
-	if frees, err := c.conn.Has(ctx, feature.FreedIDs); frees && err == nil {
-		idsOfRemoved = "a new task with the same ID replaces one that is no batch or fold"
-	}
-	if keeps, err := c.conn.Has(ctx, feature.KeptFailures); keeps && err == nil {
-		remark.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+idsOfRemoved)
-	}
+func remarkOnKeptFailures(ctx context.Context) {
+	remark.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+
+		"a new task with the same ID replaces one that is no batch or fold")
 }
 
 // remarkOnRemoved explains the consequences of the removal of one task, which can be nil.
 func (c *Client) remarkOnRemoved(ctx context.Context, t *api.Task) {
 	remarkOnLoss(ctx, t, "")
 	if t.GetJob() != "" && State(t.GetState()) != Succeeded {
-		c.remarkOnKeptFailures(ctx)
+		remarkOnKeptFailures(ctx)
 	}
 }
 
@@ -108,13 +97,6 @@ func (c *Client) remarkOnFailedMessages(ctx context.Context, namespaces []string
 // It asks only the index, which finds these tasks by their source. A list from the records would read
 // the finished tasks of the whole farm.
 func (c *Client) listFailedMessages(ctx context.Context, namespaces []string, fn func(*api.Task) bool) error {
-	hasSources, err := c.conn.SeemsToHave(ctx, feature.Sources)
-	if err != nil {
-		return err
-	}
-	if !hasSources {
-		return c.listFailuresWithoutSources(ctx, namespaces, fn)
-	}
 	for part := range slices.Chunk(namespaces, group.MaxNames) {
 		for _, from := range messageSources {
 			f := Filter{Namespace: strings.Join(part, ","), State: Failed, Source: from.String(), Limit: maxPage}
@@ -124,19 +106,6 @@ func (c *Client) listFailedMessages(ctx context.Context, namespaces []string, fn
 		}
 	}
 	return nil
-}
-
-// listFailuresWithoutSources is listFailedMessages below feature level 9.
-func (c *Client) listFailuresWithoutSources(ctx context.Context, namespaces []string, fn func(*api.Task) bool) error {
-	f := Filter{State: Failed, Limit: maxPage}
-	if len(namespaces) == 1 { // a group would need level 8
-		f.Namespace = namespaces[0]
-	}
-	err := c.listIndexed(ctx, f, true, fn)
-	if errors.Is(err, conn.ErrOlderFarm) || errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid) { // as in list
-		return c.listRecords(ctx, f, true, fn)
-	}
-	return err
 }
 
 // newestFirst returns the ID of each finished task once.

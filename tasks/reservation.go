@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 const (
@@ -34,11 +33,8 @@ type reservation struct {
 }
 
 // reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns nil
-// if the farm has no reservations, or if the reservation has ended while it waited.
+// if the reservation has ended while it waited.
 func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Duration) (*reservation, error) {
-	if ok, err := c.conn.SeemsToHave(ctx, feature.Reservations); !ok {
-		return nil, err
-	}
 	r := &reservation{c: c, request: &api.Commit{Id: NewID(), Reserve: namespaces}, ended: make(chan struct{})}
 	state, err := r.renew(ctx)
 	for err == nil && state == Queued {

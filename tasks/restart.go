@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/base/sys/clock"
 	"farm/internal/work/group"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
@@ -28,8 +26,7 @@ func (c *Client) historyOf(ctx context.Context, namespace string) (*api.History,
 }
 
 // namedLoopsIn returns the loops with chosen IDs that have run in a namespace. The farm lists those
-// of its group. The history also reveals a loop that only sends messages there, and serves nodes of
-// release 0.10, which list none.
+// of its group. The history also reveals a loop that only sends messages there.
 func (c *Client) namedLoopsIn(ctx context.Context, namespace string) []string {
 	history, _ := c.historyOf(ctx, namespace)
 	loops := slices.Clone(history.GetLoops())
@@ -136,17 +133,8 @@ func resetWarning(x *api.Step) string {
 }
 
 // changesOf returns the variables in the namespaces of a loop that other work has changed, or "".
-// Nodes of release 0.10 know only the variables that the loop has changed too.
 func changesOf(x *api.Step) string {
-	return wording.WithPlainSets(cmp.Or(x.Changes, x.Overwrites))
-}
-
-// isSetupRepeated reports whether a setup without an ID may have overwritten the variables of a loop.
-func isSetupRepeated(x *api.Step) bool {
-	if x.Changes == "" {
-		return slices.ContainsFunc(wording.Overwriters(x.Overwrites), group.LacksName)
-	}
-	return x.SetupRepeated
+	return wording.WithPlainSets(x.Changes)
 }
 
 // changeWarning returns the warning for a loop whose variables other work has changed, or "".
@@ -176,31 +164,23 @@ func loopWarnings(x *api.Step) []string {
 	switch {
 	case changeFact(x) == "":
 		return nil
-	case State(x.State) == Succeeded && !isSetupRepeated(x):
+	case State(x.State) == Succeeded && !x.SetupRepeated:
 		return []string{fmt.Sprintf("since loop %s began, %s", x.Id, changeFact(x))}
 	}
 	return []string{changeWarning(x)}
 }
 
-// ageOf returns the time since a loop has begun. The client's clock serves nodes of release 0.10.
-func ageOf(x *api.Step) time.Duration {
-	if x.Age == 0 {
-		return time.Duration(clock.Now() - x.Began)
-	}
-	return time.Duration(x.Age)
-}
-
 // warningsOfRepetition returns the warnings for the command of a loop that exists.
 func (c *Client) warningsOfRepetition(ctx context.Context, x *api.Step, rounds int) (list []string) {
 	hasRoundsLeft := !x.Agreed && x.Done < uint64(rounds)
-	isDoubtful := hasRoundsLeft || isSetupRepeated(x)
+	isDoubtful := hasRoundsLeft || x.SetupRepeated
 	if !isDoubtful && changesOf(x) == "" {
 		isDoubtful = c.wasResetWithoutID(ctx, x)
 	}
 	if warning := changeWarning(x); isDoubtful && warning != "" {
 		list = append(list, warning)
 	}
-	if ageOf(x) >= defaultKeep {
+	if time.Duration(x.Age) >= defaultKeep {
 		list = append(list, fmt.Sprintf("warning: loop %s began on %s, and farm forgets a task after 7 days, or after its --keep (Keep): "+
 			"commands with an ID from that time may run again if they follow the loop, or are outside its group", x.Id, rerun.Date(unixTime(x.Began))))
 	}
@@ -223,7 +203,7 @@ func (c *Client) warnOfOlderLoop(ctx context.Context, id, namespace string) (has
 	if State(x.State) != Succeeded { // a first loop has ended some time before this one began
 		oldAge -= defaultKeep
 	}
-	if ageOf(x) < oldAge {
+	if time.Duration(x.Age) < oldAge {
 		return false
 	}
 	tellOrWarn(ctx, "warning: loop %s begins at round 1, but %s has the variables of loop %s from %s; farm forgets a finished loop after 90 days, "+

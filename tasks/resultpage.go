@@ -140,7 +140,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 func (c *Client) tasksOfPage(ctx context.Context, job string, at *resultCursor, limit int) (*api.TaskList, error) {
 	for {
 		q := &api.ListMapTasks{Job: job, First: at.first, Inputs: wireLimit(at.skip + limit)}
-		r, missing := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}})
+		r, missing := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, false)
 		if missing != nil && !errors.Is(missing, ErrNotFound) {
 			return nil, missing
 		}

@@ -3,12 +3,10 @@ package tasks
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // Retention tells how long finished tasks without Task.Keep really stay. Each time is Usual, unless a limit has removed
@@ -35,15 +33,12 @@ func newRetention(r *api.Retention) *Retention {
 }
 
 // Purge is like Drop, but also removes a task that has succeeded, even if it has Keep. The result is lost, and a submission
-// with the same ID then runs the task again. Purge needs feature level 5.
+// with the same ID then runs the task again.
 //
 // Errors include ErrConflict if the task has not ended, or if its job or a task that depends on it still needs it.
 //
-// From feature level 10, Purge also removes a failed message for which a loop waits. The loop then continues without it.
+// Purge also removes a failed message for which a loop waits. The loop then continues without it.
 func (c *Client) Purge(ctx context.Context, id string) error {
-	if err := c.conn.Require(ctx, feature.Purge); err != nil {
-		return fmt.Errorf("remove %s: %w", id, err)
-	}
 	before := c.taskForRemark(ctx, id)
 	var result error
 	c.changeTasks(ctx, "purge", []string{id}, func(_ string, err error) bool {
@@ -66,10 +61,6 @@ func (c *Client) PurgeAll(ctx context.Context, f Filter) iter.Seq2[string, error
 		return c.DropAll(ctx, f)
 	}
 	return func(yield func(string, error) bool) {
-		if err := c.conn.Require(ctx, feature.Purge); err != nil {
-			yield("", fmt.Errorf("remove tasks: %w", err))
-			return
-		}
 		c.removeSucceeded(ctx, "purge", f, func(*api.Task) bool { return true }, yield)
 	}
 }

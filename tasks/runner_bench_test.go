@@ -55,7 +55,7 @@ func BenchmarkAttempts(b *testing.B) {
 	for _, batch := range []int{16, 256} {
 		b.Run(fmt.Sprint(batch), func(b *testing.B) {
 			mux := NewMux()
-			Handle(mux, "next", func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
+			Declare[int64, int64]("next", Task{}).Handle(mux, func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
 			l := &benchLeader{down: make(chan *api.ToWorker, 1000), reported: make(chan int, 1000)}
 			serveStream(b, mux, WorkerOptions{Slots: 64}, l, func() { close(l.down) })
 			l.down <- &api.ToWorker{Instructions: []*api.Instruction{welcome()}}

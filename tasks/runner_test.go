@@ -124,7 +124,7 @@ func (l *fakeLeader) returnedAndReported() (returned, reported []string) {
 // handleWait registers a handler that waits until its context ends, and returns the cause.
 func handleWait(mux *Mux) (began chan string, causes chan error) {
 	began, causes = make(chan string, 10), make(chan error, 10)
-	Handle(mux, "wait", func(ctx context.Context, _ int) (int, error) {
+	Declare[int, int]("wait", Task{}).Handle(mux, func(ctx context.Context, _ int) (int, error) {
 		began <- FromContext(ctx).Task
 		<-ctx.Done()
 		causes <- context.Cause(ctx)
@@ -149,7 +149,7 @@ func TestRevokedAttemptEnds(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		mux := NewMux()
 		began, causes := handleWait(mux)
-		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		Declare[int, int]("quick", Task{}).Handle(mux, func(context.Context, int) (int, error) { return 1, nil })
 		l := leadRunner(t, mux, WorkerOptions{Slots: 1})
 		l.assign("a", "wait")
 		soon(t, began)
@@ -231,7 +231,7 @@ func TestRoutinesAreLimited(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const slots, attempts = 3, 200
 		mux := NewMux()
-		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		Declare[int, int]("quick", Task{}).Handle(mux, func(context.Context, int) (int, error) { return 1, nil })
 		l := leadRunner(t, mux, WorkerOptions{Slots: slots})
 		for i := range attempts {
 			l.assign(fmt.Sprint(i), "quick")
@@ -259,8 +259,8 @@ func TestRoutinesAreLimited(t *testing.T) {
 func TestHandlerEndsItsGoroutine(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		mux := NewMux()
-		Handle(mux, "exit", func(context.Context, int) (int, error) { runtime.Goexit(); return 0, nil })
-		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		Declare[int, int]("exit", Task{}).Handle(mux, func(context.Context, int) (int, error) { runtime.Goexit(); return 0, nil })
+		Declare[int, int]("quick", Task{}).Handle(mux, func(context.Context, int) (int, error) { return 1, nil })
 		l := leadRunner(t, mux, WorkerOptions{Slots: 1})
 		for _, task := range []string{"a", "c", "e"} {
 			l.assign(task, "exit")
@@ -285,7 +285,7 @@ func TestTimeoutsOfOneRoutine(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		mux := NewMux()
 		began, causes := handleWait(mux)
-		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		Declare[int, int]("quick", Task{}).Handle(mux, func(context.Context, int) (int, error) { return 1, nil })
 		l := leadRunner(t, mux, WorkerOptions{Slots: 1, Timeout: time.Hour})
 		l.assignFor("a", "quick", time.Millisecond)
 		l.assignFor("b", "wait", 0)

@@ -11,19 +11,20 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/namespace/value"
 )
 
 // ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new one gets the slice type
 // that fits all values, so cells see objects as maps.
 func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
-	example := commonExample(values, exampleOfJSON)
+	// One part could lead to another type than the whole list: [1] of [1, 2.5], or an empty part. So a
+	// new variable gets the type of an example.
+	example := commonExample(values)
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
 	return v.each(func(i int, n *Namespace) error {
 		from, to := v.share(i, len(values))
-		return n.setPart(ctx, key, &sentValue{data: jsonArray(values[from:to])}, example)
+		return n.setValue(ctx, key, &sentValue{data: jsonArray(values[from:to])}, &api.SetKey{Example: []byte(example)})
 	})
 }
 
@@ -34,10 +35,10 @@ func (v *View) share(i, length int) (from, to int) {
 }
 
 // scatterSlice encodes all parts before it sends one, so that an invalid element changes no namespace.
-func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value, mode value.Mode, example string) error {
+func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value) error {
 	parts := make([]*sentValue, len(v.names))
 	err := v.each(func(i int, _ *Namespace) (err error) {
-		parts[i], err = v.c.encode(ctx, list.Slice(v.share(i, list.Len())), mode)
+		parts[i], err = encode(list.Slice(v.share(i, list.Len())), value.Exact)
 		return err
 	})
 	if err != nil {
@@ -45,7 +46,7 @@ func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value,
 	}
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
-	return v.each(func(i int, n *Namespace) error { return n.setPart(ctx, key, parts[i], example) })
+	return v.each(func(i int, n *Namespace) error { return n.setValue(ctx, key, parts[i], &api.SetKey{}) })
 }
 
 // firstFailure returns the error of the first namespace in an error of a view.
@@ -54,18 +55,6 @@ func firstFailure(err error) error {
 		return fmt.Errorf("the part for %w", e)
 	}
 	return err
-}
-
-// setPart sets a variable to a part of a list. One part could lead to another type than the whole list: [1] of [1, 2.5], or an
-// empty part. So a new variable gets the type of an example, unless that is empty.
-func (n *Namespace) setPart(ctx context.Context, key string, x *sentValue, example string) error {
-	switch exact, err := n.c.conn.Has(ctx, feature.ExactValues); {
-	case err != nil:
-		return err
-	case !exact:
-		return n.setAfterExample(ctx, key, x, example)
-	}
-	return n.setValue(ctx, key, x, &api.SetKey{Example: []byte(example)})
 }
 
 // jsonArray returns a JSON array of the values.
@@ -108,11 +97,11 @@ func exampleOfJSON(j json.RawMessage) string {
 }
 
 // commonExample returns exampleAny, unless all values have one example. Integers and floats together are floats.
-func commonExample[T any](values []T, exampleOf func(T) string) string {
+func commonExample(values []json.RawMessage) string {
 	isNumber := func(example string) bool { return example == exampleInts || example == exampleFloats }
 	common := ""
 	for _, x := range values {
-		switch example := exampleOf(x); {
+		switch example := exampleOfJSON(x); {
 		case example != exampleAny && (common == "" || common == example):
 			common = example
 		case isNumber(common) && isNumber(example):
@@ -150,12 +139,12 @@ func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, e
 }
 
 // gather joins the parts of a slice of type S. The result is nil only if all parts are nil.
-func gather[S any](ctx context.Context, v *View, key string, mode value.Mode) (list S, err error) {
+func gather[S any](ctx context.Context, v *View, key string) (list S, err error) {
 	all := reflect.ValueOf(&list).Elem()
 	parts := make([]slicePart, len(v.names))
 	err = v.eachValue(ctx, key, func(i int, n *Namespace) error {
 		parts[i] = slicePart{decoded: reflect.New(all.Type()).Elem()}
-		return n.get(ctx, key, &parts[i], mode)
+		return n.get(ctx, key, &parts[i], value.Exact)
 	})
 	if err == nil {
 		err = joinParts(all, parts)

@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -29,9 +28,6 @@ type TaskPage struct {
 // Search returns one page of the tasks that match the filter: up to Filter.Limit, which can be at
 // most 1000. cursor is empty, or TaskPage.Next of the previous page. A cursor stays valid when
 // tasks change or a node fails, and late pages are as fast as the first one.
-//
-// Errors include errors.ErrUnsupported if the leader runs an older version of farm. The same is
-// true for Count, Overview, Attempts, TaskInput, JobResultPage and Namespace.Changes.
 func (c *Client) Search(ctx context.Context, f Filter, cursor string) (*TaskPage, error) {
 	list, err := c.search(ctx, f, cursor, searchBrief)
 	if err != nil {
@@ -75,7 +71,7 @@ const (
 )
 
 func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searchMode) (*api.TaskList, error) {
-	list, err := f.wire(ctx, c)
+	list, err := f.wire()
 	if err != nil {
 		return nil, err
 	}
@@ -85,15 +81,11 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 	if f.WithoutCautions {
 		return c.searchWithoutCautions(ctx, q)
 	}
-	found, err := c.askIndex(ctx, q)
-	if f.State == Unheard && errors.Is(err, ErrInvalid) { // an older leader refuses this state; any other refusal will recur
-		return c.searchUnheardAmongFailed(ctx, q)
-	}
-	return found, err
+	return c.askIndex(ctx, q)
 }
 
 func (c *Client) askIndex(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}}, false)
 	return r.GetTasks(), err
 }
 

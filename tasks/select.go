@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/work/feature"
 	"farm/internal/work/group"
 )
 
@@ -79,16 +78,15 @@ func groupError(err error) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
-// checkGroupFilter returns an error unless the nodes can filter a list by a selection. An older node would take the
-// selection for a name, and answer with an empty list.
-func (c *Client) checkGroupFilter(ctx context.Context, selection string) error {
+// checkGroupFilter returns an error unless the nodes can filter a list by a selection.
+func checkGroupFilter(selection string) error {
 	if !IsSelection(selection) {
 		return nil
 	}
 	if _, err := group.NewFilter(selection); err != nil {
 		return groupError(err)
 	}
-	return c.conn.Require(ctx, feature.GroupFilters)
+	return nil
 }
 
 // isOnePattern reports whether a selection is valid, and has neither a list nor a range.

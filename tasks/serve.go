@@ -72,7 +72,7 @@ type WorkerOptions struct {
 	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long as it
 	// has already run, up to this limit. The farm gives its task to another worker only after its context
 	// has ended, so it also waits that long if the process dies, unless a new worker takes the Name.
-	// 0: the farm waits for no handler. The greatest value is 24 hours. Below feature level 3 it has no effect.
+	// 0: the farm waits for no handler. The greatest value is 24 hours.
 	Patience time.Duration
 	// CPUs and Memory, in bytes, are what the worker offers to tasks that ask for them. The worker runs only
 	// as many handlers as fit into its offer, but it cannot stop one that uses more. 0: it gets no such tasks.
@@ -164,7 +164,8 @@ func workerName() string {
 // Errors: ErrInvalid or ErrLimit for invalid options; ErrConflict if another worker has taken the
 // name; ErrStuck if handlers have not returned; ErrClosed if the client was closed, which ends the
 // contexts of handlers at once and gives their tasks to other workers; ErrDenied if the token does
-// not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a restore.
+// not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a restore;
+// errors.ErrUnsupported if the farm is too old, see [Dial].
 func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	silent := o.Logger == nil
 	if err := o.defaults(); err != nil {
@@ -204,6 +205,8 @@ func fatalError(err error) error {
 	switch {
 	case errors.Is(err, ErrClosed):
 		return ErrClosed
+	case errors.Is(err, errors.ErrUnsupported):
+		return err
 	case status.Code(err) == codes.Aborted:
 		return fmt.Errorf("%w: %s", ErrConflict, status.Convert(err).Message())
 	case status.Code(err) == codes.InvalidArgument:

@@ -17,10 +17,10 @@ func TestWorkerWithoutALoggerLogsPanicsAndItsDrain(t *testing.T) {
 		farm, mux, lines := taskstest.New(t), tasks.NewMux(), make(logLines, 100)
 		defer log.SetOutput(log.Writer())
 		log.SetOutput(lines)
-		tasks.HandleFunc(mux, "broken", func(context.Context, struct{}) error { panic("boom") })
-		tasks.HandleFunc(mux, "slow", func(ctx context.Context, _ struct{}) error {
+		tasks.Declare[struct{}, struct{}]("broken", tasks.Task{}).Handle(mux, func(context.Context, struct{}) (struct{}, error) { panic("boom") })
+		tasks.Declare[struct{}, struct{}]("slow", tasks.Task{}).Handle(mux, func(ctx context.Context, _ struct{}) (struct{}, error) {
 			<-ctx.Done()
-			return ctx.Err()
+			return struct{}{}, ctx.Err()
 		})
 		serve := func(handler string, want ...string) {
 			t.Helper()

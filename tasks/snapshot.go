@@ -157,7 +157,7 @@ const viewReadBytes = 12 << 20
 // snapshotTries is the number of tries to read a view at one moment.
 const snapshotTries = 5
 
-var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm could not keep one version of them: read fewer or smaller values, or upgrade all nodes", ErrConflict)
+var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm could not keep one version of them: read fewer or smaller values", ErrConflict)
 
 // eachValue is View.each for a function that reads the variable key. All values belong to one moment.
 // If that is impossible, the error is errKeptChanging.
@@ -169,13 +169,7 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 		s := newSnapshot(v.c, v.stale && try == 0) // only the leader runs tasks at a pinned index
 		s.pin = try > 0
 		err := s.load(ctx, key, v.names)
-		outdated := s.outdated.Load
-		switch {
-		case errors.Is(err, ErrInvalid): // the node does not know the call
-			var changed bool
-			changed, err = v.eachUnchanged(ctx, fn)
-			outdated = func() bool { return changed }
-		case !outdated():
+		if !s.outdated.Load() {
 			credit := semaphore.NewWeighted(viewReadBytes)
 			err = v.each(func(i int, n *Namespace) error {
 				n.snapshot = s
@@ -190,7 +184,7 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 				return fn(i, n)
 			})
 		}
-		if !outdated() {
+		if !s.outdated.Load() {
 			return err
 		}
 	}
@@ -198,34 +192,4 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 		return v.each(fn)
 	}
 	return v.each(func(_ int, n *Namespace) error { return fmt.Errorf("get %s in %s: %w", key, n.name, errKeptChanging) })
-}
-
-// eachUnchanged is View.each for nodes that read only one namespace at a time. The values belong to one
-// moment unless a namespace has changed between the start of the first read and the end of the last.
-func (v *View) eachUnchanged(ctx context.Context, fn func(i int, n *Namespace) error) (changed bool, err error) {
-	if len(v.names) == 1 {
-		return false, v.each(fn)
-	}
-	current := &View{c: v.c, names: v.names} // stale reads could go back in time
-	before, known := make([]*NamespaceInfo, len(v.names)), make([]error, len(v.names))
-	_ = current.each(func(i int, n *Namespace) error { // the next step reports the errors
-		before[i], known[i] = n.Show(ctx)
-		return nil
-	})
-	err = current.each(func(i int, n *Namespace) error {
-		if known[i] != nil {
-			return known[i]
-		}
-		return fn(i, n)
-	})
-	var differs atomic.Bool
-	_ = current.each(func(i int, n *Namespace) error {
-		if was := before[i]; was != nil {
-			if is, err := n.Show(ctx); err != nil || is.Version != was.Version || !is.Changed.Equal(was.Changed) {
-				differs.Store(true)
-			}
-		}
-		return nil
-	})
-	return differs.Load(), err
 }

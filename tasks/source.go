@@ -6,20 +6,19 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
 )
 
-// checkSourceFilter checks Filter.Source. An older node would ignore it, and select the tasks of all sources.
-func (c *Client) checkSourceFilter(ctx context.Context, name string) error {
+// checkSourceFilter checks Filter.Source.
+func checkSourceFilter(name string) error {
 	if name == "" {
 		return nil
 	}
 	if err := source.CheckFilter(name); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	return c.conn.Require(ctx, feature.Sources)
+	return nil
 }
 
 // isEarly reports whether a task has ended, and its start time has still not come. The task can be nil.

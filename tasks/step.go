@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 )
 
@@ -17,11 +16,11 @@ type StepOptions struct {
 	// task existed before, its state.
 	Detach bool
 	// Cancel cancels the unfinished tasks when the context ends, and takes a few seconds to learn their outcomes. Messages
-	// that are on their way continue. From feature level 10, the same call with the same ID runs the cancelled tasks again.
+	// that are on their way continue. The same call with the same ID runs the cancelled tasks again.
 	Cancel bool
 	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
 	// and a task that has failed or was cancelled there runs again. With WithMessages, all failed messages run again too.
-	// From feature level 9 they get the program, timeout, retries and resources of the task.
+	// They get the program, timeout, retries and resources of the task.
 	Resume *View
 	// Prepare can change the code and the options of a namespace's task, or refuse the task. Several goroutines call it.
 	Prepare func(*Task) error
@@ -35,13 +34,13 @@ type StepOptions struct {
 	// can then bring other code and options. Cancel stops the loop after its round, unless the cause of the context is
 	// ErrDetached. If other work has changed variables of a loop with rounds left, Step logs a warning first; if a repeated
 	// setup has reset all that the loop has changed, the error is ErrConflict. Result receives the tasks of the last
-	// round, or the failed ones. A loop has no Prepare, and needs feature level 9.
+	// round, or the failed ones. A loop has no Prepare.
 	Rounds int
 	// StoreEvery lets a loop store its variables only after this time, and at its end, instead of
 	// after each task. The rounds between two stores commit together. They run again after the loss
 	// of a process or a worker, so their code must not act outside the farm. A failure drops them.
 	// Cancel waits up to 20 seconds for the round, and up to 5 minutes for its store.
-	// The time is at most a day. It needs Rounds, and feature level 10.
+	// The time is at most a day. It needs Rounds.
 	StoreEvery time.Duration
 	// Watch replaces Progress in a loop.
 	Watch func(*Loop)
@@ -118,16 +117,13 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	case o.Resume != nil && t.ID == "":
 		return fmt.Errorf("%w: --resume (Resume) needs the ID of the step", ErrInvalid)
 	case o.StoreEvery != 0:
-		return v.c.checkStoreEvery(ctx, o)
+		return checkStoreEvery(o)
 	case !v.messages, o.Rounds != 0:
 		return nil
 	case o.Detach:
 		return fmt.Errorf("%w: a detached step waits for nothing; repeat it later with the same ID to wait for its messages", ErrInvalid)
 	case t.Job != "" || t.expiresEarly(): // the record of the task remembers a failed message that has expired
 		return fmt.Errorf("%w: a step that includes its messages belongs to no job, and is kept for at least 7 days", ErrInvalid)
-	}
-	if err := v.c.conn.Require(ctx, feature.StepMessages); err != nil {
-		return err
 	}
 	if kinds.ReceiverOf(t.Call) == "" {
 		return nil

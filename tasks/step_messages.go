@@ -3,18 +3,16 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // WithMessages returns a view whose steps include their messages. Exec, Run, Step and CallEach then end only when the subtasks
 // of their tasks have ended, and the subtasks of those. They fail if one has failed or was cancelled. They wait neither for
-// timers, which are subtasks with a delay or a start time, nor for the messages of other steps. It needs feature level 8.
+// timers, which are subtasks with a delay or a start time, nor for the messages of other steps.
 func (v *View) WithMessages() *View {
 	w := *v
 	w.messages = true
@@ -28,7 +26,7 @@ type Messages struct {
 	// is none, or if the farm does not tell it.
 	Failed []*NamespaceError
 	// Cells is the number of namespaces in which the task of a step is unfinished. Loops has the IDs of the loops
-	// that are in the middle of a round there. Only View.Messages sets them, from feature level 9.
+	// that are in the middle of a round there. Only View.Messages sets them.
 	Cells int
 	Loops []string
 	// StoredRounds has Loop.Done for the IDs in Loops that run with StepOptions.StoreEvery.
@@ -39,12 +37,8 @@ type Messages struct {
 const maxFailedMessages = 100
 
 // Messages tells whether the variables of the view may lack the effects of messages. Call it before you read them. It
-// returns the newest failed message of each namespace. Timers and unfinished calls of deployed methods do not count. Below
-// feature level 8, the error is errors.ErrUnsupported.
+// returns the newest failed message of each namespace. Timers and unfinished calls of deployed methods do not count.
 func (v *View) Messages(ctx context.Context) (Messages, error) {
-	if known, err := v.c.conn.SeemsToHave(ctx, feature.StepMessages); !known {
-		return Messages{}, cmp.Or(err, fmt.Errorf("%w: %w", errors.ErrUnsupported, feature.StepMessages.Refusal()))
-	}
 	return v.c.listMessages(ctx, v.names, v.stale, func(part []string) *api.ListMessages { return &api.ListMessages{Namespaces: part} })
 }
 

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 	"farm/tasks/internal/conn"
@@ -25,12 +24,9 @@ type opening struct {
 
 // open gives a step its record in the farm, or prepares it to do without one.
 func (s *step) open(ctx context.Context, v *View) error {
-	hasRecords, err := s.c.conn.Has(ctx, feature.RecordedSteps)
 	q := &api.OpenStep{Id: s.task.ID, Namespaces: v.names, Messages: v.messages, Resume: s.options.Resume != nil, Details: s.mayExist}
 	switch {
-	case err != nil:
-		return v.failEach(err)
-	case !hasRecords || s.task.Job != "":
+	case s.task.Job != "":
 		return s.beginUnrecorded(ctx, v)
 	case !s.mayExist:
 		return v.failEach(s.openNew(ctx, q))
@@ -230,13 +226,7 @@ func (s *step) tellOfInterruption(ctx context.Context) {
 	if !s.isRecorded || !s.mayExist {
 		return
 	}
-	needed := feature.RestartedScripts
-	if s.task.FailAfterLosses == 1 { // earlier levels would also repeat the parts that have begun
-		needed = feature.UnrepeatedParts
-	}
-	if known, _ := s.c.conn.SeemsToHave(ctx, needed); known {
-		_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled parts
-	}
+	_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled parts
 }
 
 func (c *Client) changeStep(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {
@@ -246,9 +236,6 @@ func (c *Client) changeStep(ctx context.Context, id string, change api.ChangeSte
 
 // findStep returns the record of a step, or nil if there is none.
 func (c *Client) findStep(ctx context.Context, id string, details bool) (x *api.Step, err error) {
-	if hasRecords, err := c.conn.Has(ctx, feature.RecordedSteps); !hasRecords {
-		return nil, err
-	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Details: details}}}, false)
 	if r.GetStep().GetId() != "" {
 		x = r.GetStep()

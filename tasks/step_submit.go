@@ -202,8 +202,8 @@ func (s *step) offer(ctx context.Context, p *stepPart, t *Task, msg *api.Submit)
 // room for 100 tasks and the step has 1,000, the step would otherwise fail in most namespaces,
 // although the end of each task makes room for another one.
 //
-// Older nodes do not report whether a limit is temporary. So offerUntilRoom repeats after any
-// limit, but only while the step has an unfinished task. One submission repeats at a time.
+// offerUntilRoom repeats after any limit, but only while the step has an unfinished task. One
+// submission repeats at a time.
 func (s *step) offerUntilRoom(ctx context.Context, p *stepPart, t *Task) (*api.Task, error) {
 	s.roomTurn <- struct{}{}
 	defer func() { <-s.roomTurn }()

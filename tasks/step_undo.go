@@ -9,26 +9,22 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/remark"
 )
 
 // Undo restores the namespaces to their content before the step with the given ID, which has run on the same view. That
 // includes the changes of the step's messages there. Their effects in other namespaces stay, and so do timers. Undo returns the
-// namespaces that it has restored, and needs feature level 8. To run the step again, use another ID.
+// namespaces that it has restored. To run the step again, use another ID.
 //
 // Undo checks all namespaces first. It returns ErrConflict and changes nothing if other work would be lost, if tasks are
 // unfinished, or if a history lacks the earlier content. A namespace that changes after the check keeps its content, and is in
 // the *ViewError. Repeat an interrupted call to restore the rest.
 //
-// From feature level 9, the last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
-// waiting and failed tasks of the step, so only its running tasks are an obstacle. From level 10 it keeps the
+// The last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
+// waiting and failed tasks of the step, so only its running tasks are an obstacle. It keeps the
 // messages of senders that it does not restore, and logs a warning with their number. It also takes back the cells
 // and sets that have repaired a failed loop.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
-	if err := v.c.conn.Require(ctx, feature.StepUndo); err != nil {
-		return nil, err
-	}
 	x, err := v.c.findStep(ctx, step, true)
 	if whole := stepOfTask(step); whole != "" && x == nil && err == nil { // a history shows only the IDs of tasks
 		x, err = v.c.findStep(ctx, whole, true)

@@ -10,13 +10,12 @@ import (
 	"sync"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/group"
 )
 
-// A step has no record below feature level 9, if such a level or an earlier client has begun it, or
-// if the farm refuses the record (see refusesRecord). The client then finds the step by the IDs of
-// its tasks, as release 0.8 does. All of that is in this file, which gets no new rules.
+// A step has no record if it belongs to a job, if release 0.8 or an earlier one has begun it, or if
+// the farm refuses the record (see refusesRecord). The client then finds the step by the IDs of its
+// tasks. All of that is in this file, which gets no new rules.
 
 // beginUnrecorded prepares a step that has no record.
 func (s *step) beginUnrecorded(ctx context.Context, v *View) error {
@@ -54,9 +53,6 @@ func (s *step) wasUndoneWithoutRecord(ctx context.Context, x *api.Step) bool {
 
 // wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that does not answer.
 func (s *step) wasUndone(ctx context.Context) bool {
-	if known, _ := s.c.conn.SeemsToHave(ctx, feature.StepUndo); !known {
-		return false
-	}
 	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))
 	return mark != nil
 }

@@ -37,7 +37,7 @@ type TaskInput struct {
 
 // TaskInput returns the code and the data of a task. Errors include ErrNotFound.
 func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: id}}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: id}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("input of task %s: %w", id, err)
 	}

@@ -49,7 +49,7 @@ type AttemptSpan struct {
 // one, and those in Info.Causes. The latter can lack their worker and times.
 func (c *Client) Attempts(ctx context.Context, f AttemptFilter) (*Timeline, error) {
 	q := &api.ListAttempts{Task: f.Task, Job: f.Job, Queue: f.Queue, Worker: f.Worker, Window: int64(f.Window), Limit: wireLimit(f.Limit)}
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_ListAttempts{ListAttempts: q}})
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListAttempts{ListAttempts: q}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("list attempts: %w", err)
 	}

@@ -11,8 +11,6 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/work/feature"
-	"farm/internal/work/kinds"
 )
 
 // Role is the set of rights of a token.
@@ -28,7 +26,7 @@ const (
 	// RoleWorker can only run "farm worker". Its patterns select the tasks that these workers get.
 	RoleWorker Role = "worker"
 	// RoleCall can only call deployed methods, and read its own calls. Its Handlers are patterns of methods, such as
-	// "Account.Pay". Empty Namespaces or Handlers mean all, and empty Queues mean DefaultQueue. It needs feature level 8.
+	// "Account.Pay". Empty Namespaces or Handlers mean all, and empty Queues mean DefaultQueue.
 	RoleCall Role = "call"
 )
 
@@ -47,7 +45,7 @@ type TokenOptions struct {
 	// Namespaces and Handlers are patterns in which '*' stands for any text. If both are empty, the
 	// token applies to all namespaces and handlers, and otherwise only to the listed ones. A token
 	// without namespaces cannot run cells. With RoleWork, Namespaces are the ones that handlers can use
-	// in Attempt.Tx (from feature level 6): empty Namespaces mean none, and empty Handlers mean all.
+	// in Attempt.Tx: empty Namespaces mean none, and empty Handlers mean all.
 	// With RoleCall, Handlers are the methods that the token may call.
 	Namespaces, Handlers []string
 	Queues               []string // patterns of queues. Empty: all
@@ -120,13 +118,6 @@ func (o *TokenOptions) fillForCaller() {
 // farm is open.
 func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (token string, info *TokenInfo, err error) {
 	secret := credential.NewSecret()
-	for _, kind := range o.Allow { // older nodes would ignore it
-		if k := kinds.Of(kind, ""); k.Known() {
-			if err := c.conn.CheckKind(ctx, k); err != nil {
-				return "", nil, fmt.Errorf("create a token: %w", err)
-			}
-		}
-	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}}, false)
 	if err != nil {
 		return "", nil, fmt.Errorf("create a token: %w", err)
@@ -177,8 +168,8 @@ func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, e
 // whose rights they have from then on. Both tokens are named as for RemoveToken. If from is already revoked, it must be
 // an ID, as in Info.By. HandOverToken returns the IDs of both tokens, and needs the role admin.
 //
-// Errors include ErrConflict if the new token could not submit some of the unfinished work, and ErrInvalid below
-// feature level 5. After an error nothing has changed.
+// Errors include ErrConflict if the new token could not submit some of the unfinished work.
+// After an error nothing has changed.
 func (c *Client) HandOverToken(ctx context.Context, from, to string) (fromID, toID string, err error) {
 	q, err := c.handOverRequest(ctx, from, to)
 	if err == nil {
@@ -191,9 +182,6 @@ func (c *Client) HandOverToken(ctx context.Context, from, to string) (fromID, to
 }
 
 func (c *Client) handOverRequest(ctx context.Context, from, to string) (*api.HandOverToken, error) {
-	if err := c.conn.Require(ctx, feature.TokenHandOver); err != nil {
-		return nil, err
-	}
 	toID, err := c.findToken(ctx, to)
 	if err != nil {
 		return nil, err
@@ -233,12 +221,9 @@ const RenewedTokenLifetime = 5 * time.Minute
 // RenewToken lets the token with an ID expire RenewedTokenLifetime from now, even if it has expired. A program that
 // starts workers can so give them a token that ends soon after the program does. The token must have RoleWorker and at
 // most that time left, and this client's token must have created it. Errors include ErrNotFound after RemoveToken,
-// ErrConflict for other tokens, and ErrInvalid below feature level 4.
+// and ErrConflict for other tokens.
 func (c *Client) RenewToken(ctx context.Context, id string) error {
-	err := c.conn.Require(ctx, feature.TokenRenewal)
-	if err == nil {
-		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_RenewToken{RenewToken: &api.RenewToken{Id: id}}}, false)
-	}
+	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RenewToken{RenewToken: &api.RenewToken{Id: id}}}, false)
 	if err != nil {
 		return fmt.Errorf("renew token %s: %w", id, err)
 	}

@@ -14,7 +14,6 @@ import (
 
 	"farm/api"
 	"farm/internal/base/text"
-	"farm/internal/work/feature"
 	"farm/namespace/value"
 	"farm/tasks/internal/conn"
 )
@@ -51,13 +50,12 @@ func newTx(ctx context.Context, c *Client) *Tx {
 //
 // After three conflicts, Update waits for its turn in these namespaces and holds them while fn runs,
 // so that it finishes however often they change. fn should therefore not wait for other tasks in them.
-// Below feature level 3, Update holds nothing and can keep meeting conflicts.
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error) error {
 	return c.transact(ctx, false, fn)
 }
 
 // Read is Update for a function that only reads. It delays no writer. If a namespace changes between
-// two reads, it calls fn again, and farm then keeps the version that fn reads (from feature level 3).
+// two reads, it calls fn again, and farm then keeps the version that fn reads.
 func (c *Client) Read(ctx context.Context, fn func(tx *Tx) error) error {
 	return c.transact(ctx, true, fn)
 }
@@ -159,12 +157,6 @@ func (tx *Tx) do(fn func() error) error {
 	if tx.closed {
 		return fmt.Errorf("%w: the transaction is over", ErrClosed)
 	}
-	switch ok, err := tx.snapshot.c.conn.Has(tx.ctx, feature.Transactions); {
-	case err != nil:
-		return err
-	case !ok:
-		return fmt.Errorf("%w: %s", ErrInvalid, api.NoTransactions)
-	}
 	return fn()
 }
 
@@ -225,7 +217,7 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 	tx := n.tx
 	q := &api.SetKey{Namespace: n.name, Key: key}
 	err := tx.write("set a variable", q, func() error {
-		x, err := tx.snapshot.c.encode(ctx, v, mode)
+		x, err := encode(v, mode)
 		if err == nil {
 			x.fill(q)
 		}
@@ -242,13 +234,10 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 // transaction find an empty namespace.
 //
 // Drop discards the transaction's earlier writes to the namespace. After it, Get returns ErrNotFound, and Set begins a new
-// namespace. Drop needs the same tokens as Set. Below feature level 7 it returns ErrInvalid.
+// namespace. Drop needs the same tokens as Set.
 func (n TxNamespace) Drop() error {
 	tx := n.tx
 	err := tx.write("remove a namespace", &api.SetKey{Namespace: n.name, Drop: true}, func() error {
-		if err := tx.snapshot.c.conn.Require(tx.ctx, feature.RemovingCommits); err != nil {
-			return err
-		}
 		for name, q := range tx.sets {
 			if name.namespace == n.name {
 				tx.setBytes -= setBytes(q)

@@ -23,7 +23,7 @@ import (
 // fakeStore is a node that stores chunks, and accepts each task whose chunks it has.
 type fakeStore struct {
 	api.UnimplementedPartsServer
-	level, space uint64
+	space uint64
 
 	mu         sync.Mutex
 	used       map[chunk.Hash]bool // has each chunk that the store has
@@ -38,7 +38,7 @@ type fakeStore struct {
 
 func startStore(t *testing.T) (*fakeStore, *Client) {
 	t.Helper()
-	s := &fakeStore{level: 3, space: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
+	s := &fakeStore{space: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
 	s.missing = &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_MISSING_CHUNKS, Message: "any words"}
 	n := fake.New(s.answer)
 	api.RegisterPartsServer(n.Server, s)
@@ -115,7 +115,7 @@ func (s *fakeStore) answer(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply
 	defer s.mu.Unlock()
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
-		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: s.level, FileRoom: s.space}}}
+		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{FileRoom: s.space}}}
 	case *api.Call_SealJob:
 		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{State: "running"}}}
 	case *api.Call_OpenJob:
@@ -166,10 +166,6 @@ func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 	}{
 		{"no fault", func(*fakeStore) {}, 1, nil, ""},
 		{"other uploads", func(s *fakeStore) { s.refusals = []*api.Error{later, later, later} }, 1, nil, ""},
-		{"a released node, which states no reasons", func(s *fakeStore) {
-			s.missing = &api.Error{Code: api.Code_CONFLICT, Message: "the farm lacks some of the attached data: a chunk is missing"}
-			s.refusals = []*api.Error{{Code: api.Code_LIMIT, Message: "9 uploaded chunks are not used yet, which is the limit: try again later"}}
-		}, 1, nil, ""},
 		{"another conflict", func(s *fakeStore) { s.missing.Reason = api.Reason_REASON_UNSPECIFIED }, 0, ErrConflict, "any words"},
 		{"another limit", func(s *fakeStore) { s.refusals = []*api.Error{{Code: api.Code_LIMIT, Message: "any words"}} }, 0, ErrLimit, "any words"},
 		{"a new leader", func(s *fakeStore) {
@@ -178,7 +174,6 @@ func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 		{"ended leases", func(s *fakeStore) { s.losses = cargo.MaxUploads - 1 }, cargo.MaxUploads, nil, ""},
 		{"a link that is too slow", func(s *fakeStore) { s.losses = cargo.MaxUploads }, cargo.MaxUploads, ErrUnavailable, "--grant"},
 		{"no room", func(s *fakeStore) { s.space = size / 2 }, 0, ErrLimit, "--grant"},
-		{"an older farm", func(s *fakeStore) { s.level = 2 }, 0, ErrInvalid, "feature level 3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 // discards its stored value.
 //
 // Locks stay behind, and so do functions and channels with the tag `json:"-"`. An interface can hold only predeclared types,
-// common types of the standard library, and slices and maps of these. Setting a variable needs feature level 6.
+// common types of the standard library, and slices and maps of these.
 type Var[T any] struct{ name string }
 
 // Scope is the place of a variable: a *[Namespace], or the [TxNamespace] of a client's or handler's transaction.
@@ -61,12 +61,12 @@ func (v Var[T]) Set(ctx context.Context, in Scope, x T) error {
 
 // Push sets the variable in each namespace of a view. A large value travels only once.
 func (v Var[T]) Push(ctx context.Context, to *View, x T) error {
-	return to.push(ctx, v.name, reflect.ValueOf(&x).Elem(), value.Exact)
+	return to.push(ctx, v.name, reflect.ValueOf(&x).Elem())
 }
 
 // Pull returns the value from each namespace of a view, in the order of the view. All values belong to one moment.
 func (v Var[T]) Pull(ctx context.Context, from *View) ([]T, error) {
-	return pull[T](ctx, from, v.name, value.Exact)
+	return pull[T](ctx, from, v.name)
 }
 
 // Scatter divides a slice among the namespaces of a view. T must be a slice type. Each namespace gets a contiguous part, in the
@@ -75,7 +75,7 @@ func (v Var[T]) Scatter(ctx context.Context, to *View, list T) error {
 	if err := v.checkSlice(); err != nil {
 		return err
 	}
-	return to.scatterSlice(ctx, v.name, reflect.ValueOf(list), value.Exact, "")
+	return to.scatterSlice(ctx, v.name, reflect.ValueOf(list))
 }
 
 // Gather is the opposite of [Var.Scatter]. The result is nil only if all parts are nil.
@@ -83,7 +83,7 @@ func (v Var[T]) Gather(ctx context.Context, from *View) (list T, err error) {
 	if err := v.checkSlice(); err != nil {
 		return list, err
 	}
-	return gather[T](ctx, from, v.name, value.Exact)
+	return gather[T](ctx, from, v.name)
 }
 
 func (v Var[T]) checkSlice() error {

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,7 +14,6 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/namespace/value"
-	"farm/tasks/internal/conn"
 )
 
 const (
@@ -73,12 +71,6 @@ func (n *Namespace) Get(ctx context.Context, key string, v any) error {
 func (n *Namespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
 	err := n.readVariable(ctx, key, func(r *api.Reply) error {
 		a := r.GetVariable()
-		if a.GetJson() != nil && mode == value.Exact {
-			return conn.ErrOlderFarm
-		}
-		if a.GetJson() != nil {
-			return errors.Join(checkWhole(a.GetJson()), json.Unmarshal(a.GetJson(), v))
-		}
 		unit, err := n.encodedValue(ctx, a)
 		if err != nil {
 			return err
@@ -126,12 +118,9 @@ func (n *Namespace) getCall(key string) *api.Call {
 // newVariable returns the Variable for an answer.
 func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (*Variable, error) {
 	a := r.GetVariable()
-	v := &Variable{JSON: a.GetJson(), Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
+	v := &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
 	if n.snapshot != nil {
 		v.Index = n.snapshot.index
-	}
-	if v.JSON != nil {
-		return v, checkWhole(v.JSON)
 	}
 	unit, err := n.encodedValue(ctx, a)
 	if err != nil {
@@ -205,15 +194,4 @@ func valueError(err error) error {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return err
-}
-
-// cutFrom is the size in bytes from which nodes of older versions shorten JSON.
-const cutFrom = 64 << 10
-
-// checkWhole returns an error for JSON that a node of an older version has shortened.
-func checkWhole(j []byte) error {
-	if len(j) >= cutFrom && bytes.Contains(j, []byte(`"$truncated":true`)) {
-		return fmt.Errorf("%w: the answering node runs an older version of farm, which sends at most %d bytes of a value", ErrLimit, cutFrom)
-	}
-	return nil
 }

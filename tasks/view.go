@@ -131,8 +131,8 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 	return nil
 }
 
-func (v *View) push(ctx context.Context, key string, from reflect.Value, mode value.Mode) error {
-	x, err := v.c.encode(ctx, from, mode)
+func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
+	x, err := encode(from, value.Exact)
 	if errors.Is(err, ErrInvalid) {
 		return err
 	}
@@ -158,7 +158,7 @@ func (v *View) Delete(ctx context.Context, key string) error {
 // nil if its read failed. [Var.Pull] returns Go values.
 //
 // All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
-// cannot keep one version of them, as below feature level 3, the error is ErrConflict and there are no values.
+// cannot keep one version of them, the error is ErrConflict and there are no values.
 // Both log a warning if a loop is in the middle of a round there.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))
@@ -172,11 +172,11 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	return out, err
 }
 
-func pull[T any](ctx context.Context, v *View, key string, mode value.Mode) ([]T, error) {
+func pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 	out := make([]T, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
 		clear(out[i : i+1]) // an earlier try may have filled it
-		return n.get(ctx, key, &out[i], mode)
+		return n.get(ctx, key, &out[i], value.Exact)
 	})
 	if err != nil {
 		return nil, err

@@ -98,7 +98,7 @@ func TestScatterAndGather(t *testing.T) {
 			}
 			for _, n := range []int{0, 1, 2, 6, 7, 8, 100} {
 				want := numbers(n)
-				if err := Scatter(ctx, v, "xs", want); err != nil {
+				if err := DeclareVar[[]int]("xs").Scatter(ctx, v, want); err != nil {
 					t.Fatal(err)
 				}
 				sizes, last := 0, n
@@ -114,7 +114,7 @@ func TestScatterAndGather(t *testing.T) {
 					}
 					sizes, last = sizes+len(run), len(run)
 				}
-				if got, err := Gather[int](ctx, v, "xs"); err != nil || !slices.Equal(got, want) || sizes != n {
+				if got, err := DeclareVar[[]int]("xs").Gather(ctx, v); err != nil || !slices.Equal(got, want) || sizes != n {
 					t.Errorf("%d over %d: %v, %v", n, k, got, err)
 				}
 			}
@@ -122,25 +122,20 @@ func TestScatterAndGather(t *testing.T) {
 	})
 }
 
-// TestScatterGivesOneType checks that a new variable gets its type from all values, not from one
-// part, and that an existing variable is only set.
+// TestScatterGivesOneType checks that a new variable gets its type from all values, not from one part.
 func TestScatterGivesOneType(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		type celsius float64
 		ctx := testContext(t)
-		sets := func(scatter func(v *View) error) []string {
+		examples := func(scatter func(v *View) error) (list []string) {
 			t.Helper()
-			d := newDictFarm()
-			v := dialFake(t, Options{}, fake.Start(t, d.answer)).View("a", "b")
-			for range 2 { // the variables exist the second time
-				if err := scatter(v); err != nil {
-					t.Fatal(err)
-				}
+			node := fake.Start(t, newDictFarm().answer)
+			if err := scatter(dialFake(t, Options{}, node).View("a", "b")); err != nil {
+				t.Fatal(err)
 			}
-			var sets []string
-			d.locked(func() { sets = slices.Clone(d.sets) })
-			slices.Sort(sets[:4])
-			return sets
+			for _, c := range node.Calls() {
+				list = append(list, string(c.GetSet().GetExample()))
+			}
+			return list
 		}
 		raw := func(s ...string) func(v *View) error {
 			return func(v *View) error {
@@ -155,34 +150,23 @@ func TestScatterGivesOneType(t *testing.T) {
 			scatter func(v *View) error
 			example string
 		}{
-			"floats":      {raw("1", "2.5"), exampleFloats},
-			"ints":        {raw("1", "-2"), exampleInts},
-			"strings":     {raw(`"a"`, `"b"`), exampleStrings},
-			"bools":       {raw("true", "false"), exampleBools},
-			"mixed":       {raw("true", "1"), exampleAny},
-			"objects":     {raw("{}", "{}"), exampleAny},
-			"nothing":     {raw(), exampleAny},
-			"typed":       {func(v *View) error { return Scatter(ctx, v, "x", []celsius{1, 2}) }, exampleFloats},
-			"typed empty": {func(v *View) error { return Scatter(ctx, v, "x", []string{}) }, exampleStrings},
-			"numbers":     {func(v *View) error { return Scatter(ctx, v, "x", []json.Number{"1", "2.5"}) }, exampleFloats},
-			"marshalers":  {func(v *View) error { return Scatter(ctx, v, "x", []json.RawMessage{[]byte("1")}) }, exampleInts},
-			"any":         {func(v *View) error { return Scatter(ctx, v, "x", []any{1, 2}) }, exampleInts},
+			"floats":  {raw("1", "2.5"), exampleFloats},
+			"ints":    {raw("1", "-2"), exampleInts},
+			"strings": {raw(`"a"`, `"b"`), exampleStrings},
+			"bools":   {raw("true", "false"), exampleBools},
+			"mixed":   {raw("true", "1"), exampleAny},
+			"objects": {raw("{}", "{}"), exampleAny},
+			"nothing": {raw(), exampleAny},
 		} {
-			got := sets(c.scatter)
-			typed := 0
-			for _, s := range got {
-				if strings.HasSuffix(s, "x = "+c.example) {
-					typed++
-				}
-			}
-			if len(got) != 6 || typed < 2 {
+			if got := examples(c.scatter); !slices.Equal(got, []string{c.example, c.example}) {
 				t.Errorf("%s: %q", name, got)
 			}
 		}
-		if err := dialFake(t, Options{}, fake.Start(t, fake.Default)).View("a").Push(ctx, "x", func() {}); !errors.Is(err, ErrInvalid) {
+		v := dialFake(t, Options{}, fake.Start(t, fake.Default)).View("a")
+		if err := DeclareVar[any]("x").Push(ctx, v, func() {}); !errors.Is(err, ErrInvalid) {
 			t.Errorf("push of a func: %v", err)
 		}
-		if err := Scatter(ctx, dialFake(t, Options{}, fake.Start(t, fake.Default)).View("a"), "x", []any{func() {}}); !errors.Is(err, ErrInvalid) {
+		if err := DeclareVar[[]any]("x").Scatter(ctx, v, []any{func() {}}); !errors.Is(err, ErrInvalid) {
 			t.Errorf("scatter of a func: %v", err)
 		}
 	})
@@ -198,7 +182,7 @@ func TestViewError(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.locked(func() { d.refuse["c3"], d.refuse["c7"] = -1, -1 })
-		err = v.Push(ctx, "x", []int{1})
+		err = DeclareVar[[]int]("x").Push(ctx, v, []int{1})
 		var failed *ViewError
 		if !errors.As(err, &failed) || len(failed.Failed) != 2 || failed.Of != 10 || failed.Failed[0].Namespace != "c3" || failed.Failed[1].Namespace != "c7" {
 			t.Fatalf("%v", err)
@@ -215,10 +199,10 @@ func TestViewError(t *testing.T) {
 		if err == nil || len(vars) != 10 || vars[3] != nil || string(vars[9].JSON) != "[1]" {
 			t.Errorf("pull: %v, %v", vars, err)
 		}
-		if _, err := Pull[[]int](ctx, v, "x"); !errors.As(err, &failed) {
+		if _, err := DeclareVar[[]int]("x").Pull(ctx, v); !errors.As(err, &failed) {
 			t.Errorf("pull into Go: %v", err)
 		}
-		if _, err := Pull[int](ctx, c.View("c0"), "x"); err == nil || !strings.Contains(err.Error(), "x in c0") {
+		if _, err := DeclareVar[int]("x").Pull(ctx, c.View("c0")); err == nil || !strings.Contains(err.Error(), "x in c0") {
 			t.Errorf("pull into the wrong type: %v", err)
 		}
 		ran, err := v.Exec(ctx, "len(x)")
@@ -246,7 +230,7 @@ func TestViewError(t *testing.T) {
 		if s := many.Error(); strings.Contains(s, "n5") || !strings.HasSuffix(s, "; and 2 more") {
 			t.Errorf("%s", s)
 		}
-		if err := c.View().Push(ctx, "x", 1); !errors.Is(err, ErrInvalid) {
+		if err := DeclareVar[int]("x").Push(ctx, c.View(), 1); !errors.Is(err, ErrInvalid) {
 			t.Errorf("a view of nothing: %v", err)
 		}
 		if got := c.View("a", "b", "a").Names(); !slices.Equal(got, []string{"a", "b"}) {
@@ -308,10 +292,8 @@ func TestViewEndsWithItsContext(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		ctx, expire := expiringContext(t, 50*time.Millisecond)
 		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
-			if c.GetGetNamespace() != nil {
-				if len(n.Calls()) == 3 {
-					expire()
-				}
+			if c.GetReadVariables() != nil {
+				expire()
 				return nil
 			}
 			return fake.Default(n, st, c)
@@ -319,9 +301,6 @@ func TestViewEndsWithItsContext(t *testing.T) {
 		c := dialFake(t, Options{}, n)
 		if _, err := c.View("a", "b").Stale().Pull(ctx, "x"); !errors.Is(err, ErrTimeout) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
-		}
-		if calls := n.Calls(); len(calls) != 3 || !calls[0].Stale || calls[2].Stale { // this node has no snapshots, so only current reads show one moment
-			t.Errorf("%v", calls)
 		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"farm/api"
 	"farm/internal/base/text"
-	"farm/internal/work/feature"
 )
 
 // MaxSnooze is the longest time for which Snooze can postpone a task.
@@ -31,7 +30,7 @@ func Snooze(d time.Duration) error { return &snoozeError{d: min(max(d, 0), MaxSn
 //
 // Take the time from the input or the state, so that it is the same in each attempt. The task fails for good if the time
 // had passed when the attempt began. It also fails if the attempt has submitted a task or set a variable, because only a
-// success commits these. WaitForChange needs feature level 6.
+// success commits these.
 func WaitForChange(until time.Time) error { return &snoozeError{forChange: true, until: until} }
 
 // snoozeError is the error of Snooze or WaitForChange.
@@ -69,8 +68,6 @@ func (a *assignment) checkSnooze(e *snoozeError) error {
 	}
 	now, limited := a.visible.Now(), !e.until.IsZero()
 	switch {
-	case !a.Assign.MayWait:
-		return fmt.Errorf("%w: %w", ErrInvalid, feature.WaitingHandlers.Refusal())
 	case changes != "":
 		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, changes))
 	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):

@@ -56,7 +56,7 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[Event, error] {
 			yield(Event{}, fmt.Errorf("watch: %w", err))
 			return
 		}
-		w := watch{client: c, id: id, seen: map[outputKey][]byte{}, nextPosition: map[outputKey]uint64{}}
+		w := watch{client: c, id: id, nextPosition: map[outputKey]uint64{}}
 		for try := 0; ; try++ {
 			err := w.stream(ctx, func(e Event) bool { return yield(e, nil) })
 			if err == nil {
@@ -92,9 +92,7 @@ type watch struct {
 	id           string
 	state        State                // last state that was yielded
 	brokenSince  time.Time            // end of the first stream after the last message; zero until then
-	seen         map[outputKey][]byte // beginning of the yielded output, up to maxSeen; only for nodes that do not send positions
-	nextPosition map[outputKey]uint64 // position after the yielded output; for nodes that send positions
-	repeated     map[outputKey]int    // how much of seen the current stream has repeated; -1 if its output began elsewhere
+	nextPosition map[outputKey]uint64 // position after the yielded output
 }
 
 // outputKey names one output of one attempt.
@@ -106,10 +104,6 @@ type outputKey struct {
 // MaxOutput is the number of bytes of standard output, and of standard error, that a client
 // receives at least when it waits for a task.
 const MaxOutput = 16 << 20
-
-// maxSeen is how much output a watch remembers, in bytes, to recognise repeated output. Nodes
-// repeat at most this much.
-const maxSeen = 64 << 10
 
 // stream watches the task on one stream. It returns nil after the last event, or if the consumer
 // wants no more.
@@ -124,7 +118,6 @@ func (w *watch) stream(ctx context.Context, tell func(Event) bool) error {
 	if err != nil {
 		return err
 	}
-	w.repeated = map[outputKey]int{}
 	for {
 		m, err := in.Recv()
 		if errors.Is(err, io.EOF) {
@@ -154,7 +147,7 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 		w.state = State(m.State)
 		e.State = w.state
 	case *api.Event_Output:
-		data := w.newOutput(outputKey{m.Output.Attempt, m.Output.Stderr}, m.Output.At, m.Output.Data)
+		data := w.outputAfter(outputKey{m.Output.Attempt, m.Output.Stderr}, m.Output.At, m.Output.Data)
 		if len(data) == 0 {
 			return e, false
 		}
@@ -176,31 +169,8 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 	return e, true
 }
 
-// newOutput returns the part of data that was not yielded yet. A new stream repeats the output that
-// the node still has: all, some or none of it, if the leader has changed.
-func (w *watch) newOutput(p outputKey, position uint64, data []byte) []byte {
-	if position > 0 {
-		return w.outputAfter(p, position, data)
-	}
-	seen, at := w.seen[p], w.repeated[p]
-	if n := min(len(seen)-at, len(data)); at >= 0 && n > 0 {
-		if bytes.Equal(seen[at:at+n], data[:n]) {
-			w.repeated[p] = at + n
-			data = data[n:]
-		} else {
-			w.repeated[p] = -1
-		}
-	}
-	if remaining := maxSeen - len(seen); remaining > 0 && len(data) > 0 {
-		w.seen[p] = append(seen, data[:min(remaining, len(data))]...)
-		if w.repeated[p] >= 0 {
-			w.repeated[p] = len(w.seen[p])
-		}
-	}
-	return data
-}
-
-// outputAfter returns the part of data after the yielded output. The yielded output has no gaps: if
+// outputAfter returns the part of data after the yielded output. A new stream repeats the output that
+// the node still has: all, some or none of it, if the leader has changed. The yielded output has no gaps: if
 // a piece is missing, outputAfter drops the later pieces, and the finished task has the rest. But
 // beyond MaxOutput the finished task has no more, and then the output continues at the next line.
 func (w *watch) outputAfter(p outputKey, at uint64, data []byte) []byte {

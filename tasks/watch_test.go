@@ -28,7 +28,7 @@ func TestWatchOutputWithoutGaps(t *testing.T) {
 		w := watch{nextPosition: map[outputKey]uint64{{}: x.next}}
 		var got strings.Builder
 		for _, p := range x.pieces {
-			got.Write(w.newOutput(outputKey{}, p.at, []byte(p.data)))
+			got.Write(w.outputAfter(outputKey{}, p.at, []byte(p.data)))
 		}
 		if got.String() != x.want {
 			t.Errorf("%s: %q, want %q", name, got.String(), x.want)

@@ -19,7 +19,7 @@ func (s *settings) compareObjects(ctx context.Context) error {
 	return s.compareCounters(ctx, "objects", "calls of objects per second", loads)
 }
 
-// compareReads is compareObjects for reads and shared handlers. A release without reads makes ordinary calls.
+// compareReads is compareObjects for reads and shared handlers.
 func (s *settings) compareReads(ctx context.Context) error {
 	return s.compareCounters(ctx, "reads", "reads of objects per second", readLoads)
 }
@@ -76,10 +76,7 @@ func (s *settings) repeatOnLoopback(ctx context.Context, name string) error {
 	return cmd.Run()
 }
 
-// deployCounter leaves out the slots for a release that has none.
-const deployCounter = `slots=
-if "$farm" deploy --help | grep -q -- --slots; then slots='--slots 100'; fi
-"$farm" deploy --ns '*' $slots ./counter`
+const deployCounter = `"$farm" deploy --ns '*' --slots 100 ./counter`
 
 // measureObjects returns the rates of all loads on a new farm.
 func (c contender) measureObjects(ctx context.Context, loads []load) ([]float64, error) {
@@ -102,11 +99,7 @@ func (c contender) measureObjects(ctx context.Context, loads []load) ([]float64,
 	if err != nil {
 		return nil, err
 	}
-	server := counters{url: "http://" + address + "/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token)), readVerb: http.MethodPost}
-	help, _ := output(command(ctx, c.dir, c.path, "call", "--help")) // release 0.7 lacks the command
-	if strings.Contains(string(help), "--read") {
-		server.readVerb = http.MethodGet
-	}
+	server := counters{url: "http://" + address + "/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token)), readVerb: http.MethodGet}
 	return server.measure(ctx, loads)
 }
 

@@ -9,15 +9,12 @@ import (
 	"farm/api"
 )
 
-// The names that verbs had in earlier versions must still work, and the help must not show them.
-func TestOldNamesOfVerbs(t *testing.T) {
-	for old, current := range map[string]string{
-		"del c0 x":        "remove c0 x",
+// The short names of verbs work, and the help does not show them.
+func TestShortNamesOfVerbs(t *testing.T) {
+	for short, full := range map[string]string{
 		"ns ls":           "ns list",
 		"ns rm c0":        "ns remove c0",
 		"task ls":         "task list",
-		"task drop t":     "task remove t",
-		"task drop --all": "task remove --all",
 		"job ls":          "job list",
 		"queue ls":        "queue list",
 		"cron ls":         "cron list",
@@ -31,17 +28,17 @@ func TestOldNamesOfVerbs(t *testing.T) {
 			r := farmCommand(t.Context(), t, f, "", strings.Fields(line)...)
 			return r, fmt.Sprintf("%v, %v, %d calls", f.vars, f.tasks, len(f.calls))
 		}
-		got, state := run(old)
-		want, wantState := run(current)
+		got, state := run(short)
+		want, wantState := run(full)
 		if got != want || want.code != 0 || state != wantState {
-			t.Errorf("farm %s: %+v, %s\nfarm %s: %+v, %s", old, got, state, current, want, wantState)
+			t.Errorf("farm %s: %+v, %s\nfarm %s: %+v, %s", short, got, state, full, want, wantState)
 		}
 	}
-	shown := regexp.MustCompile(`(?m)^  (.*, )?(del|rm|drop|ls)[ ,]`)
+	shown := regexp.MustCompile(`(?m)^  (.*, )?(rm|ls)[ ,]`)
 	for _, group := range []string{"", "ns", "task", "job", "queue", "cron", "node"} {
 		help := farmCommand(t.Context(), t, nil, "", strings.Fields("help "+group)...)
 		if m := shown.FindString(help.out); m != "" || help.code != 0 {
-			t.Errorf("farm help %s shows an old name: %q", group, m)
+			t.Errorf("farm help %s shows a short name: %q", group, m)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func exitCode(ctx context.Context, err error) int {
 		return cmdline.ExitFailed
 	case is(tasks.ErrUnavailable, tasks.ErrTimeout, replica.ErrJoin, localfarm.ErrNotRunning):
 		return cmdline.ExitUnreachable
-	case is(tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrSalvage, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
+	case is(tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, errors.ErrUnsupported, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrSalvage, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
 		namespace.ErrNotExport, namespace.ErrNewerExport, namespace.ErrCorrupt), isRefusal(err):
 		return cmdline.ExitRefused
 	}

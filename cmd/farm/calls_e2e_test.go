@@ -266,14 +266,14 @@ func (s tillShop) schedules() {
 
 func (s tillShop) handlers() {
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "order", func(ctx context.Context, to string) error {
+	tasks.Declare[string, struct{}]("order", tasks.Task{}).Handle(mux, func(ctx context.Context, to string) (struct{}, error) {
 		a := tasks.FromContext(ctx)
 		_, added := a.Submit(tillAdd(to, 5).Task())
 		_, filed := a.Submit(tillFile(to, till.NewSlip(strings.Repeat("x", 200<<10), 9)).Task())
 		if _, err := a.Submit(tillFile(to, till.NewSlip(strings.Repeat("x", 2<<20), 9)).Task()); !errors.Is(err, tasks.ErrLimit) {
-			return fmt.Errorf("too large arguments give %w", err)
+			return struct{}{}, fmt.Errorf("too large arguments give %w", err)
 		}
-		return errors.Join(added, filed, a.Tx(ctx).Namespace("orders").Set("last", to))
+		return struct{}{}, errors.Join(added, filed, a.Tx(ctx).Namespace("orders").Set("last", to))
 	})
 	ctx, stop := context.WithCancel(s.Context())
 	stopped := make(chan error)
@@ -282,9 +282,9 @@ func (s tillShop) handlers() {
 		stop()
 		<-stopped
 	}()
-	_, err := tasks.Call[any](ctx, s.client, "order", "till-h", tasks.Task{})
+	_, err := tasks.Declare[string, any]("order", tasks.Task{}).Call(ctx, s.client, "till-h")
 	s.must(err)
-	_, err = tasks.Call[any](ctx, s.client, "order", "other", tasks.Task{})
+	_, err = tasks.Declare[string, any]("order", tasks.Task{}).Call(ctx, s.client, "other")
 	s.is("subtask without a deployment", err, tasks.ErrNotFound)
 	s.wantBalance("till-h", 5)
 	s.wantSerial("till-h", 9)

@@ -176,9 +176,7 @@ func TestDeployUsage(t *testing.T) {
 		"deploy --ns a --slots 1001 .": "between 0 and 1000",
 		"deploy --ns a=A --ns a=B .":   "named twice",
 		"deploy --ns a= .":             "lacks the name",
-		"call a A.Pay":                 "feature level 8",
 		"deployment rollback --to 0 a": "--to must name",
-		"deployment list":              "feature level 7",
 	} {
 		r := farmCommand(t.Context(), t, newFakeFarm(t), "", strings.Fields(line)...)
 		if r.code != exitUsage || !strings.Contains(r.err, want) {

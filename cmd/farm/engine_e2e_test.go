@@ -120,18 +120,6 @@ func checkEngineOfRepeatedWork(plain, yaegi user) {
 	plain.wantEngines("e*", "e0=yaegi e1=yaegi e2=yaegi e3=yaegi")
 }
 
-func TestOlderFarmRefusesEngineSetting(t *testing.T) {
-	t.Parallel()
-	plain, _ := startSecuredNode(t, "--hold-level", "9")
-	yaegi := plain.withEnv("FARM_ENGINE=yaegi")
-	for _, line := range []string{"submit -c 1", "exec a 1", "set a n 1", "cron add -c 1 nightly @daily"} {
-		yaegi.want(exitUsage, "FARM_ENGINE=yaegi needs feature level 10", strings.Fields(line)...)
-	}
-	yaegi.want(0, "", "run", "--detach", "--grid", "n=1", "--", "true") // commands and handlers have no engine
-	yaegi.want(0, "", "submit", "--detach", "--handler", "resize", "--json-input", "1")
-	plain.withEnv("FARM_ENGINE=vm").want(0, "", "set", "a", "n", "1")
-}
-
 func TestWrongSettingsStartNoFarm(t *testing.T) {
 	for _, variable := range []string{"FARM_ENGINE", "FARM_LOG_STORE"} {
 		u := newUser(t, variable+"=other")

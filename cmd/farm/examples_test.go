@@ -85,12 +85,12 @@ func TestExamplesOfVerbs(t *testing.T) {
 			if !strings.HasPrefix(strings.Join(args, " ")+" ", path+" ") {
 				t.Errorf("%s: not an example of %s", line, path)
 			}
-			// The fake farm has the first feature level, and neither a search nor programs and commands.
+			// The fake farm has neither loops, purges, a search, nor programs and commands.
 			purges := path == "task remove" && slices.Contains(args, "--force")
-			needsLevel := purges || slices.Contains(args, "--rounds")
+			needsLoop := slices.Contains(args, "--rounds")
 			needsSearch := slices.Contains(args, "--without-cautions") || line == "farm logs night"
 			needsProcess := strings.Contains(line, " ./") || strings.Contains(line, " -- ")
-			if needsLevel || needsSearch || needsProcess || slices.Contains(readOnly, path) {
+			if purges || needsLoop || needsSearch || needsProcess || slices.Contains(readOnly, path) {
 				readExample(t, path, line, args)
 				continue
 			}

@@ -22,6 +22,9 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/net/hosts"
+	"farm/internal/base/text"
+	"farm/internal/work/feature"
+	"farm/namespace/value"
 	"farm/tasks"
 )
 
@@ -145,24 +148,21 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 	case *api.Call_GetTask:
 		return f.taskCall(op.GetTask.Id, false)
 	case *api.Call_Cancel:
-		if t := f.tasks[op.Cancel.Id]; t != nil && t.State == "running" {
-			t = proto.CloneOf(t) // another goroutine may be sending the old message
-			t.State, t.Error = "cancelled", &api.TaskError{Kind: "cancelled"}
-			f.tasks[op.Cancel.Id] = t
-			close(f.changed)
-			f.changed = make(chan struct{})
-		}
-		return f.taskCall(op.Cancel.Id, false)
+		return f.cancel(op.Cancel.Id)
 	case *api.Call_PutSchedule, *api.Call_GetSchedule, *api.Call_ListSchedules, *api.Call_ChangeSchedule:
 		return f.schedule(c)
 	case *api.Call_RetryTask:
 		return f.retry(op.RetryTask.Id)
 	case *api.Call_DropTask:
-		if t := f.tasks[op.DropTask.Id]; t != nil && t.State != "failed" {
-			return refuse(api.Code_CONFLICT, "task %s is %s", t.Id, t.State)
-		}
-		delete(f.tasks, op.DropTask.Id)
-		return taskReply(&api.Task{Id: op.DropTask.Id})
+		return f.drop(op.DropTask.Id)
+	case *api.Call_ChangeTasks:
+		return f.changeTasks(op.ChangeTasks)
+	case *api.Call_Hear:
+		return f.taskCall(op.Hear.Id, false)
+	case *api.Call_ListMapTasks:
+		return refuse(api.Code_NOT_FOUND, "job %s has no tasks", op.ListMapTasks.Job)
+	case *api.Call_CheckCode, *api.Call_Detach, *api.Call_GetStep, *api.Call_ListLoops, *api.Call_ListDeployments, *api.Call_SearchTasks:
+		return &api.Reply{} // the farm finds nothing
 	case *api.Call_ListTasks:
 		list := &api.TaskList{}
 		for _, id := range slices.Sorted(maps.Keys(f.tasks)) {
@@ -178,6 +178,8 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 		return f.setQueue(op.SetQueue)
 	case *api.Call_OpenJob:
 		return jobReply(op.OpenJob.Id, "open")
+	case *api.Call_LimitJob:
+		return jobReply(op.LimitJob.Id, "open")
 	case *api.Call_SealJob:
 		return jobReply(op.SealJob.Id, "succeeded")
 	case *api.Call_GetJob:
@@ -196,7 +198,7 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 		return jobReply(op.CancelJob.Id, "cancelled")
 	case *api.Call_ListJobs:
 		return &api.Reply{Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: []*api.Job{
-			{Id: "j2", State: "open", Succeeded: 3, Created: 2_000_000_000},
+			{Id: "j2", State: "open", Incomplete: text.OpenJob("j2"), Succeeded: 3, Created: 2_000_000_000},
 			{Id: "j1", State: "failed", Total: 9, Succeeded: 8, Failed: 1, Folds: 8, Folded: 8, Created: 1_000_000_000, Finished: 2_500_000_000}}}}}
 	}
 	return f.namespaceCall(c)
@@ -351,11 +353,16 @@ func (f *fakeFarm) namespaceCall(c *api.Call) *api.Reply {
 		f.vars[op.Set.Namespace][op.Set.Key] = string(op.Set.Json)
 		return finished
 	case *api.Call_Get:
-		v, ok := f.vars[op.Get.Namespace][op.Get.Key]
-		if !ok {
-			return refuse(api.Code_NOT_FOUND, "namespace %s has no variable %s", op.Get.Namespace, op.Get.Key)
+		v := f.read(op.Get)
+		return &api.Reply{Error: v.Error, Result: &api.Reply_Variable{Variable: v.Variable}}
+	case *api.Call_ReadVariables:
+		list := &api.VariableList{}
+		for _, k := range op.ReadVariables.Keys {
+			list.Values = append(list.Values, f.read(k))
 		}
-		return &api.Reply{Result: &api.Reply_Variable{Variable: &api.Variable{Json: []byte(v), Type: "int", Version: 3}}}
+		return &api.Reply{Result: &api.Reply_Variables{Variables: list}}
+	case *api.Call_ListMessages:
+		return &api.Reply{Result: &api.Reply_Messages{Messages: &api.MessageList{}}}
 	case *api.Call_Delete:
 		if op.Delete.Key == "used" {
 			return refuse(api.Code_CONFLICT, "used is in use by f")
@@ -409,6 +416,53 @@ func (f *fakeFarm) namespaceCall(c *api.Call) *api.Reply {
 	return refuse(api.Code_INVALID, "unknown call")
 }
 
+// read returns a variable with the type that its JSON suggests.
+func (f *fakeFarm) read(k *api.GetKey) *api.VariableOrError {
+	j, exists := f.vars[k.Namespace][k.Key]
+	if !exists {
+		return &api.VariableOrError{Error: refuse(api.Code_NOT_FOUND, "namespace %s has no variable %s", k.Namespace, k.Key).Error}
+	}
+	unit, typ, err := value.InferJSON([]byte(j))
+	if err != nil {
+		return &api.VariableOrError{Error: refuse(api.Code_INVALID, "%v", err).Error}
+	}
+	return &api.VariableOrError{Variable: &api.Variable{Unit: unit, Type: typ, Version: 3}}
+}
+
+// changeTasks makes the same change of several tasks.
+func (f *fakeFarm) changeTasks(q *api.ChangeTasks) *api.Reply {
+	change := map[string]func(id string) *api.Reply{"cancel": f.cancel, "retry": f.retry, "drop": f.drop}[q.Change]
+	if change == nil {
+		return refuse(api.Code_INVALID, "unknown change")
+	}
+	refusals := &api.Refusals{}
+	for i, id := range q.Ids {
+		if err := change(id).GetError(); err != nil {
+			refusals.Refusals = append(refusals.Refusals, &api.Refusal{Index: uint32(i), Error: err})
+		}
+	}
+	return &api.Reply{Result: &api.Reply_Refusals{Refusals: refusals}}
+}
+
+func (f *fakeFarm) cancel(id string) *api.Reply {
+	if t := f.tasks[id]; t != nil && t.State == "running" {
+		t = proto.CloneOf(t) // another goroutine may be sending the old message
+		t.State, t.Error = "cancelled", &api.TaskError{Kind: "cancelled"}
+		f.tasks[id] = t
+		close(f.changed)
+		f.changed = make(chan struct{})
+	}
+	return f.taskCall(id, false)
+}
+
+func (f *fakeFarm) drop(id string) *api.Reply {
+	if t := f.tasks[id]; t != nil && t.State != "failed" {
+		return refuse(api.Code_CONFLICT, "task %s is %s", t.Id, t.State)
+	}
+	delete(f.tasks, id)
+	return taskReply(&api.Task{Id: id})
+}
+
 func (f *fakeFarm) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	f.mu.Lock()
 	t, changed := f.tasks[q.Id], f.changed
@@ -421,7 +475,7 @@ func (f *fakeFarm) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		return status.Error(codes.NotFound, "there is no task "+q.Id)
 	}
 	if half := t.Stdout[:len(t.Stdout)/2]; len(half) > 0 { // the rest arrives with the finished task
-		g.Send(&api.Event{Event: &api.Event_Output{Output: &api.Output{Task: q.Id, Attempt: 1, Data: half}}})
+		g.Send(&api.Event{Event: &api.Event_Output{Output: &api.Output{Task: q.Id, Attempt: 1, At: 1, Data: half}}})
 	}
 	for t.State == "running" {
 		select {
@@ -457,9 +511,12 @@ func (f *fakeFarm) submitted() (out []*api.Submit) {
 	return out
 }
 
+// fakeLevel is the feature level of a fakeFarm.
+const fakeLevel = feature.Floor
+
 func fakeStatus() *api.Status {
-	return &api.Status{Leader: "n1", Term: 3,
-		Nodes:   []*api.NodeInfo{{Id: "n1", Raft: "127.0.0.1:1", Api: "", Pid: 123, Role: "leader", Voter: true, Applied: 812, Hash: "abcd", Reachable: true}},
+	return &api.Status{Leader: "n1", Term: 3, Level: fakeLevel,
+		Nodes:   []*api.NodeInfo{{Id: "n1", Raft: "127.0.0.1:1", Api: "", Pid: 123, Role: "leader", Voter: true, Applied: 812, Hash: "abcd", Reachable: true, Level: fakeLevel}},
 		Workers: []*api.WorkerInfo{{Id: "n1", Node: "n1", Slots: 2, Busy: 1, State: "ready", Isolation: "full", Has: []string{"label:gpu=1"}}},
 		Running: 1, Succeeded: 9}
 }

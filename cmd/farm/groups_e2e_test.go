@@ -124,17 +124,6 @@ func TestVerbsTakeGroups(t *testing.T) {
 	}
 }
 
-func TestOlderFarmRefusesGroupFilters(t *testing.T) {
-	t.Parallel()
-	admin, _ := startSecuredNode(t, "--hold-level", "7")
-	admin.want(0, "", "set", "c0,c1", "n", "1")
-	for _, line := range []string{"task list --ns c*", "task cancel --ns c0,c1", "task retry --ns c* --cause panic", "ns list c{0..1}"} {
-		admin.want(exitUsage, "needs feature level 8", strings.Fields(line)...)
-	}
-	admin.want(0, "c1", "ns", "list", "c*")
-	admin.want(0, "c1", "task", "list", "--ns", "c1")
-}
-
 func TestGatherWarnsOfDroppedFields(t *testing.T) {
 	t.Parallel()
 	admin, _ := startSecuredNode(t)

@@ -37,7 +37,7 @@ func serveHandlers(addrs string) {
 	c, err := tasks.Dial(ctx, strings.Split(addrs, ",")...)
 	fail(err)
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "square", func(ctx context.Context, n int) (int, error) {
+	tasks.Declare[int, int]("square", tasks.Task{}).Handle(mux, func(ctx context.Context, n int) (int, error) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 			return n * n, nil
@@ -45,7 +45,7 @@ func serveHandlers(addrs string) {
 			return 0, context.Cause(ctx)
 		}
 	})
-	tasks.Handle(mux, "steps", countSteps)
+	tasks.Declare[string, int]("steps", tasks.Task{}).Handle(mux, countSteps)
 	name := os.Args[1]
 	go func() {
 		for ctx.Err() == nil {
@@ -121,11 +121,11 @@ func testHandlersSurvive(t *testing.T, c *localfarm.Cluster) {
 	acknowledged := 0
 	submit := func(n int) {
 		t.Helper()
-		in := make([]int, n)
-		for i := range in {
-			in[i] = acknowledged + i
+		square, list := tasks.Declare[int, int]("square", tasks.Task{Job: job}), make([]tasks.Task, n)
+		for i := range list {
+			list[i] = square.With(tasks.Task{ID: fmt.Sprintf("%s-%d-%d", job, acknowledged, i)}).Task(acknowledged + i)
 		}
-		if _, err := tasks.SubmitMany(t.Context(), client, "square", in, tasks.Task{ID: fmt.Sprintf("%s-%d", job, acknowledged), Job: job}); err != nil {
+		if _, err := client.SubmitMany(t.Context(), list); err != nil {
 			t.Fatal(err)
 		}
 		acknowledged += n
@@ -160,7 +160,7 @@ func testHandlersSurvive(t *testing.T, c *localfarm.Cluster) {
 	if _, err := client.SealJob(t.Context(), job, acknowledged); err != nil {
 		t.Fatal(err)
 	}
-	j, err := client.WaitJob(t.Context(), job)
+	j, err := client.JobHandle(job).Wait(t.Context())
 	if err != nil || j.Total != uint64(acknowledged) || j.Succeeded != j.Total || j.Failed != 0 {
 		t.Fatalf("%+v, %v", j, err)
 	}
@@ -209,7 +209,7 @@ func testCellsStayOnNodes(t *testing.T, c *localfarm.Cluster) {
 			t.Fatalf("%+v, %v", i, err)
 		}
 	}
-	if _, err := tasks.Call[int](t.Context(), client, "square", 3, tasks.Task{}); err != nil {
+	if _, err := tasks.Declare[int, int]("square", tasks.Task{}).Call(t.Context(), client, 3); err != nil {
 		t.Fatal(err)
 	}
 	w.signal(t, syscall.SIGTERM)

@@ -169,7 +169,7 @@ func TestHelpHasSeveralSpellings(t *testing.T) {
 	for line, same := range map[string]string{
 		"": "-h", "help": "--help", "help help": "--help", "job": "job --help", "job wait -h": "job wait --help", "job help": "job --help",
 		"help map": "map --help", "map -help": "map --help", "-h map": "map -h", "map --call F -h": "map -h",
-		"--timeout 1s map -h": "map -h", "help go": "go --help", "help del": "remove --help",
+		"--timeout 1s map -h": "map -h", "help go": "go --help",
 		"help ns export": "ns export --help", "--help task ls": "task list --help", "job help wait": "job wait --help",
 		"-h node drain": "node drain -h", "help backup verify": "backup verify --help", "help jupyter kernel": "jupyter kernel --help",
 	} {

@@ -35,9 +35,11 @@ func TestSubmitExplainsBareDeclarations(t *testing.T) {
 // "pass" and "fail".
 func commandsWithHandlers(t *testing.T) func(line string) commandResult {
 	farm, mux := taskstest.New(t), tasks.NewMux()
-	tasks.HandleFunc(mux, "pass", func(context.Context, struct{}) error { return nil })
-	tasks.HandleFunc(mux, "fail", func(context.Context, struct{}) error { return errors.New("declined") })
-	tasks.HandleFunc(mux, "refund", func(context.Context, int) error { return tasks.DoNotRetry(errors.New("it may have been paid")) })
+	tasks.Declare[struct{}, struct{}]("pass", tasks.Task{}).Handle(mux, func(context.Context, struct{}) (struct{}, error) { return struct{}{}, nil })
+	tasks.Declare[struct{}, struct{}]("fail", tasks.Task{}).Handle(mux, func(context.Context, struct{}) (struct{}, error) { return struct{}{}, errors.New("declined") })
+	tasks.Declare[int, struct{}]("refund", tasks.Task{}).Handle(mux, func(context.Context, int) (struct{}, error) {
+		return struct{}{}, tasks.DoNotRetry(errors.New("it may have been paid"))
+	})
 	farm.Serve(mux, tasks.WorkerOptions{})
 	return func(line string) commandResult {
 		return farmCommand(t.Context(), t, &fakeFarm{addr: farm.Addr()}, "", strings.Fields(line)...)

@@ -78,7 +78,7 @@ func TestIncompleteJob(t *testing.T) {
 	setGate(true)
 	for _, id := range []string{"killed", "cancelled"} {
 		kill, wait := begin(id, "--detach")
-		for j, err := c.Job(ctx, id); err != nil || j.Done < 20; j, err = c.Job(ctx, id) {
+		for j, err := c.JobHandle(id).Get(ctx); err != nil || j.Done < 20; j, err = c.JobHandle(id).Get(ctx) {
 			if ctx.Err() != nil {
 				t.Fatalf("job %s: %+v, %v", id, j, err)
 			}
@@ -122,13 +122,13 @@ func checkIncomplete(t *testing.T, dir string, c *tasks.Client, id string) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	for j, err := range c.WatchJob(ctx, id) {
+	for j, err := range c.JobHandle(id).Watch(ctx) {
 		cancel()
 		if err == nil && !strings.Contains(j.Incomplete, advice) || err != nil && !errors.Is(err, tasks.ErrIncomplete) {
 			t.Errorf("WatchJob %s: %+v, %v", id, j, err)
 		}
 	}
-	if _, err := c.RetryJob(t.Context(), id); !errors.Is(err, tasks.ErrIncomplete) || !errors.Is(err, tasks.ErrConflict) {
+	if _, err := c.JobHandle(id).Retry(t.Context()); !errors.Is(err, tasks.ErrIncomplete) || !errors.Is(err, tasks.ErrConflict) {
 		t.Errorf("RetryJob %s: %v", id, err)
 	}
 	if page, err := c.JobResultPage(t.Context(), id, "", 0); err != nil || !strings.Contains(page.Incomplete, advice) {

@@ -201,12 +201,12 @@ func awaitJob(t *testing.T, farm *localfarm.Cluster, is func(*tasks.Job) bool) {
 	defer c.Close()
 	deadline := time.Now().Add(60 * time.Second)
 	for time.Now().Before(deadline) {
-		if j, err := c.Job(t.Context(), "large"); err == nil && is(j) {
+		if j, err := c.JobHandle("large").Get(t.Context()); err == nil && is(j) {
 			return
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	j, err := c.Job(t.Context(), "large")
+	j, err := c.JobHandle("large").Get(t.Context())
 	t.Fatalf("the job did not reach the expected state: %+v, %v", j, err)
 }
 

@@ -27,7 +27,7 @@ func (r commandResult) shows(t *testing.T, texts ...string) {
 
 func TestTaskListLeavesOutBatchesOnATerminal(t *testing.T) {
 	farm, mux := taskstest.New(t), tasks.NewMux()
-	tasks.Handle(mux, "divide", func(_ context.Context, n int) (int, error) { return 9876 / n, nil })
+	tasks.Declare[int, int]("divide", tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) { return 9876 / n, nil })
 	farm.Serve(mux, tasks.WorkerOptions{})
 	f := &fakeFarm{addr: farm.Addr()}
 	run := func(input, line string) commandResult {

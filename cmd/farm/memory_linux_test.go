@@ -154,19 +154,19 @@ func TestNodesHoldWaitingInputs(t *testing.T) {
 	f.measure("restarting and cancelling", func() {
 		f.must(f.nodes.Kill(0))
 		f.must(f.nodes.Restart(ctx, 0))
-		_, err := f.CancelJob(ctx, "job0")
+		_, err := f.JobHandle("job0").Cancel(ctx)
 		f.must(err)
 		f.must(f.RemoveJob(ctx, "job0"))
 	})
 
 	arrived := make([]atomic.Bool, clients*each)
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "read", func(_ context.Context, text string) error {
+	tasks.Declare[string, struct{}]("read", tasks.Task{}).Handle(mux, func(_ context.Context, text string) (struct{}, error) {
 		n, err := strconv.Atoi(text[:9])
 		if err == nil {
 			arrived[n].Store(text == document(n))
 		}
-		return err
+		return struct{}{}, err
 	})
 	f.measure("running", func() {
 		serving, stop := context.WithCancel(ctx)
@@ -174,7 +174,7 @@ func TestNodesHoldWaitingInputs(t *testing.T) {
 		served := make(chan error, 1)
 		go func() { served <- f.Serve(serving, mux, tasks.WorkerOptions{Slots: 16}) }()
 		for i := 1; i < clients; i++ {
-			_, err := f.WaitJob(ctx, fmt.Sprint("job", i))
+			_, err := f.JobHandle(fmt.Sprint("job", i)).Wait(ctx)
 			f.must(err)
 		}
 		stop()

@@ -113,37 +113,33 @@ func TestRemovalOfNamespacesSearchesOnceForAll(t *testing.T) {
 		return "farm: failed messages to " + name + " remain, and their retry would create it again: " + ids +
 			". See: farm task list --ns " + name + " --state failed\n"
 	}
-	for _, level := range []uint64{7, 9} {
-		remove := func(selection string, code int, want string) (searches int) {
-			f := newFakeFarm(t)
-			f.answers = func(c *api.Call) *api.Reply {
-				switch q := c.GetSearchTasks(); {
-				case c.GetStatus() != nil:
-					return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Leader: "n1", Level: level}}}
-				case c.GetDrop().GetNamespace() == "c5":
-					return refuse(api.Code_DENIED, "no")
-				case c.GetListTasks() != nil:
-					t.Errorf("level %d: the command asks for %v", level, c)
-				case q != nil:
-					searches++
-					if level >= 9 && (q.Source == "" || q.List.Namespace == "") {
-						t.Errorf("the search %v reads other failures too", q)
-					}
-					return searchAmong(failed, q)
+	remove := func(selection string, code int, want string) (searches int) {
+		f := newFakeFarm(t)
+		f.answers = func(c *api.Call) *api.Reply {
+			switch q := c.GetSearchTasks(); {
+			case c.GetDrop().GetNamespace() == "c5":
+				return refuse(api.Code_DENIED, "no")
+			case c.GetListTasks() != nil:
+				t.Errorf("the command asks for %v", c)
+			case q != nil:
+				searches++
+				if q.Source == "" || q.List.Namespace == "" {
+					t.Errorf("the search %v reads other failures too", q)
 				}
-				return nil
+				return searchAmong(failed, q)
 			}
-			r := farmCommand(t.Context(), t, f, "", "ns", "remove", selection)
-			if r.code != code || !strings.Contains(r.err, want) || strings.Count(r.err, "remain") != strings.Count(want, "remain") {
-				t.Errorf("level %d, %s: %+v, want %q", level, selection, r, want)
-			}
-			return searches
+			return nil
 		}
-		one := remove("c7", exitDone, notice("c7", "s/2, s/1"))
-		many := remove("c{0..299}", exitRefused, notice("c2", "s/3")+notice("c7", "s/2, s/1"))
-		if many != one {
-			t.Errorf("level %d: %d searches for many namespaces, and %d for one", level, many, one)
+		r := farmCommand(t.Context(), t, f, "", "ns", "remove", selection)
+		if r.code != code || !strings.Contains(r.err, want) || strings.Count(r.err, "remain") != strings.Count(want, "remain") {
+			t.Errorf("%s: %+v, want %q", selection, r, want)
 		}
+		return searches
+	}
+	one := remove("c7", exitDone, notice("c7", "s/2, s/1"))
+	many := remove("c{0..299}", exitRefused, notice("c2", "s/3")+notice("c7", "s/2, s/1"))
+	if many != one {
+		t.Errorf("%d searches for many namespaces, and %d for one", many, one)
 	}
 }
 

@@ -21,8 +21,8 @@ type Order struct{ Status string }
 func (o *Order) Place() {
 	fmt.Println("placed")
 	o.Status = "reserving"
-	farm.SendWith(farm.Task{ID: "reserve", Namespace: "order-stock", Call: "Order.Reserve", Delay: -time.Second}, farm.Needs{})
-	farm.SendWith(farm.Task{ID: "remind", Namespace: farm.Namespace(), Call: "Order.Remind", Delay: time.Hour}, farm.Needs{})
+	farm.To("order-stock").With(farm.Task{ID: "reserve", Delay: -time.Second}).Send("Order.Reserve")
+	farm.To(farm.Namespace()).With(farm.Task{ID: "remind", Delay: time.Hour}).Send("Order.Remind")
 }
 
 func (o *Order) Reserve() error { return errors.New("out of stock") }

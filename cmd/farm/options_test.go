@@ -313,7 +313,7 @@ func (f *optionFarm) testMap(t *testing.T) {
 	f.checkShown(t, "job", "map", "options", "job?id=map", set)
 
 	succeeds(f.Cancel(t.Context(), "map.0"))(t)
-	succeeds(f.RetryJob(t.Context(), "map"))(t)
+	succeeds(f.JobHandle("map").Retry(t.Context()))(t)
 	f.checkTask(t, "map.0/r1", set)
 }
 
@@ -383,7 +383,7 @@ func (f *optionFarm) testRepeatedSchedule(t *testing.T) {
 func (f *optionFarm) testChildOfHandler(t *testing.T) {
 	eachSet(t, func(id string, set sampleSet) {
 		child, mux := filled(t, set, tasks.Task{Handler: "absent"}), tasks.NewMux()
-		tasks.Handle(mux, id, func(ctx context.Context, _ any) (string, error) { return tasks.FromContext(ctx).Submit(child) })
+		tasks.Declare[any, string](id, tasks.Task{}).Handle(mux, func(ctx context.Context, _ any) (string, error) { return tasks.FromContext(ctx).Submit(child) })
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		ended := make(chan error)
 		go func() { ended <- f.Serve(ctx, mux, tasks.WorkerOptions{Name: id}) }()

@@ -37,7 +37,7 @@ func TestRepeatedMap(t *testing.T) {
 	if _, err := c.Map(spec, tasks.Values([]int{1, 2})).Submit(t.Context()); !errors.Is(err, tasks.ErrConflict) {
 		t.Errorf("more inputs: %v", err)
 	}
-	if job, err := c.Job(t.Context(), spec.ID); err != nil || job.State != "running" {
+	if job, err := c.JobHandle(spec.ID).Get(t.Context()); err != nil || job.State != "running" {
 		t.Errorf("the job after a conflict: %+v, %v", job, err)
 	}
 }

@@ -78,7 +78,7 @@ func (f ruledFarm) start(t *testing.T, id, stdin, line string, ready func(*tasks
 	}
 	fmt.Fprint(in, stdin)
 	await(t, "job "+id+" is ready", func() bool {
-		j, err := f.Job(t.Context(), id)
+		j, err := f.JobHandle(id).Get(t.Context())
 		return err == nil && ready(j)
 	})
 	return cmd, errs
@@ -139,10 +139,10 @@ func (g generatedJob) command(rnd *rand.Rand, id, flags string) string {
 func (f ruledFarm) outcome(t *testing.T, g generatedJob, id string) jobOutcome {
 	t.Helper()
 	await(t, "job "+id+" has ended", func() bool {
-		j, err := f.Job(t.Context(), id)
+		j, err := f.JobHandle(id).Get(t.Context())
 		return err == nil && !j.Finished.IsZero()
 	})
-	j, err := f.Job(t.Context(), id)
+	j, err := f.JobHandle(id).Get(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

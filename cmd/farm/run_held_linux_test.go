@@ -4,17 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
-	"farm/internal/work/feature"
 	"farm/localfarm"
 )
-
-// heldLevel is the level from which jobs record their attendance.
-var heldLevel = int(feature.HeldJobs.Level())
 
 // gatedRun returns the arguments of a job whose runs record their start in the file "started", and end when the file "open" exists.
 func gatedRun() []string {
@@ -28,22 +23,21 @@ func starts(u user) int {
 	return strings.Count(string(b), "\n")
 }
 
-// oneNodeFarm starts the local farm of a new user, with one node at a feature level.
-func oneNodeFarm(t *testing.T, level int) (user, *localfarm.Cluster) {
+// oneNodeFarm starts the local farm of a new user, with one node.
+func oneNodeFarm(t *testing.T) (user, *localfarm.Cluster) {
 	u := newUser(t)
 	c, err := localfarm.Start(t.Context(), localfarm.ClusterOptions{Dir: filepath.Join(u.dir, localDir), Nodes: 1, AnyPorts: true,
-		Env: []string{farmEnv + "=1"}, Args: []string{"--hold-level", strconv.Itoa(level)}})
+		Env: []string{farmEnv + "=1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Stop() })
-	await(t, "the farm has its level", func() bool { return u.want(0, "", "status", "-o", "{{.level}}") == strconv.Itoa(level) })
 	return u, c
 }
 
 // killedRun starts a gatedRun, and kills it and its farm when the first run has started.
-func killedRun(t *testing.T, level int) user {
-	u, c := oneNodeFarm(t, level)
+func killedRun(t *testing.T) user {
+	u, c := oneNodeFarm(t)
 	cmd := farmProcess(t.Context(), u.dir, gatedRun()...)
 	cmd.Env = append(cmd.Env, u.env...)
 	if err := cmd.Start(); err != nil {
@@ -80,22 +74,18 @@ func runDevUntil(t *testing.T, u user, message string) {
 func TestKilledJobWaitsForItsUser(t *testing.T) {
 	t.Parallel()
 	needSandbox(t)
-	const released = 4 // at this level, the data are as release 0.4 writes them
-	for name, c := range map[string]struct {
-		level  int
-		resume func(*testing.T, user)
-	}{
-		"ID":             {heldLevel, func(_ *testing.T, u user) { u.want(0, "done 1\ndone 2", gatedRun()...) }},
-		"WaitForRelease": {released, func(_ *testing.T, u user) { u.want(0, "can overwrite the files of job later", "job", "wait", "killed") }},
-		"Dev": {heldLevel, func(t *testing.T, u user) {
+	for name, resume := range map[string]func(*testing.T, user){
+		"ID":   func(_ *testing.T, u user) { u.want(0, "done 1\ndone 2", gatedRun()...) },
+		"Wait": func(_ *testing.T, u user) { u.want(0, "can overwrite the files of job later", "job", "wait", "killed") },
+		"Dev": func(t *testing.T, u user) {
 			runDevUntil(t, u, "could overwrite the files of the later job later")
 			u.want(0, "is unfinished, and waits", "job", "remove", "later")
 			runDevUntil(t, u, "job killed of an earlier command continues")
-		}},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			u := killedRun(t, c.level)
+			u := killedRun(t)
 			before := starts(u)
 			u.want(0, `"farm job remove --cancel killed"`, "job", "list")
 			u.want(0, "See: farm job list", "status")
@@ -104,7 +94,7 @@ func TestKilledJobWaitsForItsUser(t *testing.T) {
 			if n := starts(u); n != before {
 				t.Fatalf("%d runs have started behind the user's back", n-before)
 			}
-			c.resume(t, u)
+			resume(t, u)
 		})
 	}
 }
@@ -112,7 +102,7 @@ func TestKilledJobWaitsForItsUser(t *testing.T) {
 func TestDetachedJobContinuesWithTheNextFarm(t *testing.T) {
 	t.Parallel()
 	needSandbox(t)
-	u, c := oneNodeFarm(t, heldLevel)
+	u, c := oneNodeFarm(t)
 	u.want(0, "", "queue", "pause", "later")
 	u.want(0, "", "run", "--here", "--detach", "--max-failures", "0", "--queue", "later", "--", "touch", "ran")
 	if err := c.Stop(); err != nil {

@@ -171,7 +171,7 @@ func (s tillShop) tableOfSources() {
 		}
 	}
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "fail", func(_ context.Context, panics bool) error { return new(till.Till).Fail(panics) })
+	tasks.Declare[bool, struct{}]("fail", tasks.Task{}).Handle(mux, func(_ context.Context, panics bool) (struct{}, error) { return struct{}{}, new(till.Till).Fail(panics) })
 	stopped := make(chan error)
 	go func() { stopped <- s.client.Serve(s.Context(), mux, tasks.WorkerOptions{}) }()
 	s.Cleanup(func() { <-stopped })

@@ -28,7 +28,7 @@ func serveSpoiled(t *testing.T, c *tasks.Client, handler string) {
 		markCalled := sync.OnceFunc(uncalled.Done)
 		t.Cleanup(markCalled) // after a failure of the test, the other worker must not wait
 		mux := tasks.NewMux()
-		tasks.Handle(mux, handler, func(_ context.Context, n int) (int, error) {
+		tasks.Declare[int, int](handler, tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) {
 			markCalled()
 			uncalled.Wait()
 			return 2 * n, failure

@@ -40,7 +40,7 @@ func TestRevokingNamesStoppedWork(t *testing.T) {
 	}
 	defer c.Close()
 	mux, served := tasks.NewMux(), make(chan error, 1)
-	tasks.Handle(mux, "double", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	tasks.Declare[int, int]("double", tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
 	go func() { served <- c.Serve(ctx, mux, tasks.WorkerOptions{Name: "w1"}) }()
 	admin.want(0, "42", "submit", "--handler", "double", "--json-input", "21")
 	admin.want(0, "worker w1 stops serving double", "token", "remove", "work")

@@ -30,11 +30,11 @@ func TestViewsOnARealFarm(t *testing.T) {
 		want[i] = float64(i)
 	}
 	want[50] = 50.5 // the only number with a fraction; all namespaces must get the type []float64 nevertheless
-	if err := tasks.Scatter(ctx, v, "xs", want); err != nil {
+	if err := tasks.DeclareVar[[]float64]("xs").Scatter(ctx, v, want); err != nil {
 		t.Fatal(err)
 	}
 	few := c.View("f0", "f1", "f2", "f3")
-	if err := tasks.Scatter(ctx, few, "words", []string{"one", "two"}); err != nil {
+	if err := tasks.DeclareVar[[]string]("words").Scatter(ctx, few, []string{"one", "two"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, x := range []struct {
@@ -75,12 +75,12 @@ func TestViewsOnARealFarm(t *testing.T) {
 		if _, err := v.Exec(ctx, "for i := range xs { xs[i] *= 2 }\nrounds++"); err != nil {
 			t.Fatal(err)
 		}
-		if err := v.Push(ctx, "round", i); err != nil {
+		if err := tasks.DeclareVar[int]("round").Push(ctx, v, i); err != nil {
 			t.Fatal(err)
 		}
 	}
 	chaos.Wait()
-	got, err := tasks.Gather[float64](ctx, v, "xs")
+	got, err := tasks.DeclareVar[[]float64]("xs").Gather(ctx, v)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,8 +90,8 @@ func TestViewsOnARealFarm(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("gathered %v", got)
 	}
-	ran, err := tasks.Pull[int](ctx, v, "rounds")
-	last, err2 := tasks.Pull[int](ctx, v, "round")
+	ran, err := tasks.DeclareVar[int]("rounds").Pull(ctx, v)
+	last, err2 := tasks.DeclareVar[int]("round").Pull(ctx, v)
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}

@@ -219,7 +219,7 @@ func TestWayBackAfterAnExpiry(t *testing.T) {
 	w := newWayBack(t, "expiry", "boltdb")
 	w.crashUnderLoad("while it advanced the clock", func(ctx context.Context) {
 		// No worker has this handler, so the task waits until its deadline.
-		if _, err := tasks.Submit(ctx, w.client, "absent", 0, tasks.Task{ID: "doomed", Deadline: time.Now().Add(3 * time.Second)}); err != nil {
+		if _, err := tasks.Declare[int, any]("absent", tasks.Task{}).With(tasks.Task{ID: "doomed", Deadline: time.Now().Add(3 * time.Second)}).Submit(ctx, w.client, 0); err != nil {
 			t.Error(err)
 		}
 	})

@@ -148,13 +148,6 @@ func TestWorkerWorksAndEndsWithAFullPipe(t *testing.T) {
 	}
 }
 
-func TestWorkerMachineNeedsTheLevel(t *testing.T) {
-	t.Parallel()
-	ports := portstest.Reserve(t, 2)
-	awaitReady(t, startNode(t.Context(), t, "", "--hold-level", "2", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
-	newUser(t).want(exitRefused, "need feature level 3", "worker", "--join", ports[0])
-}
-
 func TestWorkerMachinesSurviveFaults(t *testing.T) {
 	t.Parallel()
 	dir, ctx := t.TempDir(), t.Context()

@@ -5,28 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
 	"farm/internal/resources"
-	"farm/internal/work/feature"
 )
-
-// AsksForResources reports whether a request has one of the options that need feature.Resources. s can be nil.
-func AsksForResources(s *api.Submit) bool {
-	return s.GetCpus() != 0 || s.GetMemory() != 0 || len(s.GetResources()) > 0 || s.GetDuration() != 0
-}
-
-// CheckSubtasks returns the refusal of a feature if the leader that assigned an attempt may ignore
-// options of the tasks that it submits.
-func CheckSubtasks(a *api.Assign, submits ...*api.Submit) error {
-	if !a.GetMayCheckpoint() && slices.ContainsFunc(submits, AsksForResources) { // checkpoints have the same level
-		return feature.Resources.Refusal()
-	}
-	limitsLosses := func(s *api.Submit) bool { return s.GetFailAfterLosses() != 0 }
-	if !a.GetMayBlameWorker() && slices.ContainsFunc(submits, limitsLosses) { // faults of workers have the same level
-		return feature.LossLimit.Refusal()
-	}
-	return nil
-}
 
 // DefaultTimeout is the timeout that workers apply to a task without one, unless they are configured otherwise.
 const DefaultTimeout = 10 * time.Minute

@@ -37,7 +37,7 @@ const (
 	MaxSubmissions     = 500     // number of tasks
 	MaxSubmissionBytes = 1 << 20 // total size of the tasks with their options
 	// MaxMessages replaces MaxSubmissions for the messages of a task outside a job, so that a broadcast
-	// reaches a large group. A farm below feature level 9 refuses such a report.
+	// reaches a large group.
 	MaxMessages = 2000
 )
 

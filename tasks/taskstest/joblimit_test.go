@@ -52,7 +52,7 @@ func TestLimitOfJobLasts(t *testing.T) {
 			if _, err := submit(limit); err != nil {
 				return nil, err
 			}
-			return c.RetryJob(ctx, "m")
+			return c.JobHandle("m").Retry(ctx)
 		}
 		for _, step := range []struct {
 			name                string
@@ -67,7 +67,7 @@ func TestLimitOfJobLasts(t *testing.T) {
 			if _, err := step.start(step.limit); err != nil {
 				t.Fatalf("%s: %v", step.name, err)
 			}
-			j, err := c.WaitJob(ctx, "m")
+			j, err := c.JobHandle("m").Wait(ctx)
 			if most := g.reset(); err != nil || j.Concurrency != step.stored || most != step.most {
 				t.Errorf("%s: %d inputs at once, want %d: %+v, %v", step.name, most, step.most, j, err)
 			}

@@ -69,7 +69,7 @@ func TestMapSubmitsSlowInputsWithoutResults(t *testing.T) {
 		var c *tasks.Client
 		ctx, c, serve := startWorker(t, tasks.WorkerOptions{Slots: 1}, func(ctx context.Context, n int) (int, error) {
 			await(ctx, t, "the job has all inputs", func() bool {
-				job, err := c.Job(ctx, "m")
+				job, err := c.JobHandle("m").Get(ctx)
 				return err == nil && job.State == "running" && job.Inputs == inputs
 			})
 			return n, nil

@@ -24,7 +24,7 @@ func startWorker(t *testing.T, o tasks.WorkerOptions, h func(context.Context, in
 	}
 	t.Cleanup(func() { c.Close() })
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "h", h)
+	tasks.Declare[int, int]("h", tasks.Task{}).Handle(mux, h)
 	return ctx, c, func() {
 		ended := make(chan error, 1)
 		go func() { ended <- c.Serve(ctx, mux, o) }()
@@ -100,10 +100,10 @@ func TestRetryWithMoreMemory(t *testing.T) {
 				t.Fatalf("%s: the first results are %v", how, got)
 			}
 			if how == "retry" {
-				if _, err := c.RetryJobWith(ctx, "m", tasks.RetryOptions{Memory: -1}); !errors.Is(err, tasks.ErrInvalid) {
+				if _, err := c.RetryJobWithTimeout(ctx, "m", tasks.RetryOptions{Memory: -1}, 0); !errors.Is(err, tasks.ErrInvalid) {
 					t.Errorf("with negative memory: %v", err)
 				}
-				if _, err := c.RetryJobWith(ctx, "m", tasks.RetryOptions{Memory: much}); err != nil {
+				if _, err := c.RetryJobWithTimeout(ctx, "m", tasks.RetryOptions{Memory: much}, 0); err != nil {
 					t.Fatal(err)
 				}
 			} else {

@@ -45,7 +45,7 @@ func TestStopEndsEndlessMaps(t *testing.T) {
 			t.Errorf("detached: %v", err)
 		}
 		for _, id := range []string{"attached", "detached"} {
-			j, err := c.WaitJob(ctx, id)
+			j, err := c.JobHandle(id).Wait(ctx)
 			if err != nil || j.State != "cancelled" || j.StoppedAt != 3 {
 				t.Errorf("%s: %+v, %v", id, j, err)
 			}
@@ -69,7 +69,7 @@ func TestDetachedMapKeepsItsJob(t *testing.T) {
 					t.Errorf("%v: %v", cause, err)
 				}
 			}
-			if j, err := c.WaitJob(ctx, run.ID); err != nil || j.State != want {
+			if j, err := c.JobHandle(run.ID).Wait(ctx); err != nil || j.State != want {
 				t.Errorf("%v: %+v, %v", cause, j, err)
 			}
 		}

@@ -140,7 +140,7 @@ func TestRemovalOfANamespaceNamesItsFailedMessages(t *testing.T) {
 	ctx, farm, mux := t.Context(), taskstest.New(t), tasks.NewMux()
 	c := farm.Client()
 	var message string
-	tasks.Handle(mux, "send", func(ctx context.Context, to string) (id string, err error) {
+	tasks.Declare[string, string]("send", tasks.Task{}).Handle(mux, func(ctx context.Context, to string) (id string, err error) {
 		return tasks.FromContext(ctx).Submit(tasks.Task{Namespace: to, Source: "1", Within: time.Minute})
 	})
 	farm.Serve(mux, tasks.WorkerOptions{})
@@ -167,7 +167,7 @@ func TestRemovalOfANamespaceNamesItsFailedMessages(t *testing.T) {
 func TestRetryReportsExpiredFailures(t *testing.T) {
 	ctx, farm, mux := t.Context(), taskstest.New(t), tasks.NewMux()
 	c := farm.Client()
-	tasks.Handle(mux, "h", failOdd)
+	tasks.Declare[int, int]("h", tasks.Task{}).Handle(mux, failOdd)
 	farm.Serve(mux, tasks.WorkerOptions{})
 	if _, err := c.Map(tasks.Map{ID: "j", Handler: "h", Keep: time.Hour}, tasks.Values([]int{1, 3})).Submit(ctx); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ func TestSpeculateRescuesHungHandlers(t *testing.T) {
 		ctx, c := t.Context(), f.Client()
 		var stopped atomic.Int32
 		hung, healthy := tasks.NewMux(), tasks.NewMux()
-		tasks.Handle(hung, "h", func(ctx context.Context, _ int) (int, error) {
+		tasks.Declare[int, int]("h", tasks.Task{}).Handle(hung, func(ctx context.Context, _ int) (int, error) {
 			if err := tasks.FromContext(ctx).SaveCheckpoint(ctx, saved); err != nil {
 				return 0, err
 			}
@@ -31,7 +31,7 @@ func TestSpeculateRescuesHungHandlers(t *testing.T) {
 			stopped.Add(1)
 			return 0, ctx.Err()
 		})
-		tasks.Handle(healthy, "h", func(ctx context.Context, n int) (progress int, err error) {
+		tasks.Declare[int, int]("h", tasks.Task{}).Handle(healthy, func(ctx context.Context, n int) (progress int, err error) {
 			time.Sleep(time.Second)
 			_, err = tasks.FromContext(ctx).LoadCheckpoint(ctx, &progress)
 			return progress + n, err
@@ -47,7 +47,7 @@ func TestSpeculateRescuesHungHandlers(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if j, err := c.Job(ctx, "m"); err != nil || j.Done != inputs-slots || j.SecondAttempts != 0 {
+		if j, err := c.JobHandle("m").Get(ctx); err != nil || j.Done != inputs-slots || j.SecondAttempts != 0 {
 			t.Fatalf("without Speculate: %+v, %v", j, err)
 		}
 
@@ -55,12 +55,12 @@ func TestSpeculateRescuesHungHandlers(t *testing.T) {
 		if _, err := c.Map(m, tasks.Values(list)).Submit(ctx); err != nil {
 			t.Fatal(err)
 		}
-		j, err := c.WaitJob(ctx, "m")
+		j, err := c.JobHandle("m").Wait(ctx)
 		if err != nil || j.Done != inputs || j.SecondAttempts != slots || j.SecondAttemptsWon != slots || j.ExtraTime < slots*time.Second {
 			t.Fatalf("with Speculate: %+v, %v", j, err)
 		}
 		sum := 0
-		for r, err := range c.JobResults(ctx, "m") {
+		for r, err := range c.JobHandle("m").Results(ctx) {
 			var n int
 			if err = errors.Join(err, json.Unmarshal(r, &n)); err != nil {
 				t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -306,7 +307,7 @@ func TestLargeVariableOutlastsManyTasks(t *testing.T) {
 	want := make([]byte, 3<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
 	s.must(large.Set(t.Context(), s.c.Namespace("n"), want))
-	_, err := tasks.SubmitMany(t.Context(), s.c, side.Name(), sequence(2100), tasks.Task{})
+	_, err := s.c.SubmitMany(t.Context(), slices.Repeat([]tasks.Task{side.Task(1)}, 2100))
 	s.must(err)
 	s.Advance(time.Hour)
 	if got, err := large.Get(t.Context(), s.c.Namespace("n")); err != nil || !bytes.Equal(got, want) {

@@ -18,11 +18,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestAdvance(t *testing.T) {
 	farm := taskstest.New(t)
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "remind", func(context.Context, string) (int, error) { return 1, nil })
+	tasks.Declare[string, int]("remind", tasks.Task{}).Handle(mux, func(context.Context, string) (int, error) { return 1, nil })
 	farm.Serve(mux, tasks.WorkerOptions{})
 	const week = 7 * 24 * time.Hour
 	before := farm.Now()
-	h, err := tasks.Submit(t.Context(), farm.Client(), "remind", "tea", tasks.Task{Delay: week})
+	h, err := tasks.Declare[string, any]("remind", tasks.Task{Delay: week}).Submit(t.Context(), farm.Client(), "tea")
 	if err != nil {
 		t.Fatal(err)
 	}

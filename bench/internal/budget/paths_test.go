@@ -53,7 +53,7 @@ func run(tb testing.TB, c *tasks.Client, task tasks.Task) func() {
 
 func handler(tb testing.TB, _ int) func() {
 	c, mux := openFarm(tb), tasks.NewMux()
-	tasks.Handle(mux, "next", func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
+	tasks.Declare[int64, int64]("next", tasks.Task{}).Handle(mux, func(_ context.Context, n int64) (int64, error) { return n + 1, nil })
 	served := make(chan error, 1)
 	go func() { served <- c.Serve(tb.Context(), mux, tasks.WorkerOptions{Slots: 1}) }()
 	tb.Cleanup(func() { must(tb, <-served) })

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,17 +66,12 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 	return took.Seconds() * 1000 / float64(rounds), err
 }
 
-// repeat runs the loop. Unless StoresEachTask is set, it stores once a minute, if the farm can.
+// repeat runs the loop. Unless StoresEachTask is set, it stores once a minute.
 func (l *timedLoop) repeat(ctx context.Context, view *tasks.View, round tasks.Task, o tasks.StepOptions) error {
 	if !l.StoresEachTask {
 		o.StoreEvery = time.Minute
 	}
 	_, err := view.Step(ctx, round, o)
-	if errors.Is(err, tasks.ErrInvalid) { // a farm of an earlier release
-		log.Printf("the loop stores after each task: %v", err)
-		o.StoreEvery = 0
-		_, err = view.Step(ctx, round, o)
-	}
 	return err
 }
 

@@ -177,7 +177,7 @@ func (s step) measureDeployed(ctx context.Context, client *tasks.Client, program
 	if err != nil {
 		return 0, err
 	}
-	counts, err := tasks.Pull[int](ctx, view, "calls")
+	counts, err := tasks.DeclareVar[int]("calls").Pull(ctx, view)
 	if err == nil && slices.ContainsFunc(counts, func(n int) bool { return n != s.Method.Want }) {
 		err = fmt.Errorf("the objects have counted %v calls, not %d", counts, s.Method.Want)
 	}

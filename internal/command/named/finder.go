@@ -16,7 +16,6 @@ import (
 
 	"farm/api"
 	"farm/internal/command/shell"
-	"farm/internal/work/feature"
 )
 
 const (
@@ -34,9 +33,7 @@ type Job struct {
 	Here   bool     // the commands run in the current folder; otherwise only absolute paths count
 	Reuse  bool     // the job asks for earlier results
 	Shared []string // with Here: paths of the files that the user has declared for all inputs
-	// OldFarm means that the farm lacks feature.NamedFiles, and compares only the states at the submissions.
-	OldFarm bool
-	Visit   *Visit // can be nil
+	Visit  *Visit   // can be nil
 }
 
 // Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and SharedData are safe for concurrent use.
@@ -197,11 +194,7 @@ func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, decla
 		return nil
 	}
 	w := s.Work
-	w.Declared = digest(files, f.job.OldFarm)
-	if f.job.OldFarm {
-		f.doubt("does not notice deleted outputs, because the farm is below feature level %d", feature.NamedFiles.Level())
-		return nil
-	}
+	w.Declared = digest(files, false)
 	w.Named, w.Host, s.ReuseJob = files, f.host, f.journal.earlierJob()
 	if f.job.Here {
 		w.Purpose = purpose(w.Input, words)

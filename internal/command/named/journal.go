@@ -45,7 +45,7 @@ func readJournal(job Job) *journal {
 	folder, _ := os.Getwd() // without it, the states still tell the folders apart
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", filepath.Clean(folder), job.Line, job.Here))
 	j := &journal{key: hex.EncodeToString(sum[:]), next: jobRecord{Job: job.ID, Folders: map[string]folderRecord{}}}
-	if job.OldFarm || json.Unmarshal(journalCache().Read(j.key), &j.last) != nil {
+	if json.Unmarshal(journalCache().Read(j.key), &j.last) != nil {
 		j.last = jobRecord{}
 	}
 	return j

@@ -5,7 +5,7 @@
 // reports the results that it has. New tasks get the unstarted inputs.
 //
 // A large batch is also only a trial. If it fails, the farm discards the attempt and divides the task into batches of
-// the usual size. A trial that cannot yield, for example on a worker of an earlier release, fails after TrialTime.
+// the usual size. A trial that cannot yield, for example in a program of an earlier release, fails after TrialTime.
 package batches
 
 import (
@@ -24,7 +24,7 @@ const (
 	YieldTime = 500 * time.Millisecond
 	// TrialTime is the time that all inputs of a trial have together, unless it can yield.
 	TrialTime = 2 * time.Second
-	// MaxFoldFailures is the number of failed fold tasks of a job from which a farm at feature level 4 divides no more.
+	// MaxFoldFailures is the number of failed fold tasks of a job from which the farm divides no more.
 	MaxFoldFailures = 100
 	// maxTrials is the number of attempts after which a large batch runs like any other. It ends the
 	// trials of a task that the farm cannot divide.
@@ -36,8 +36,8 @@ func IsTrial(w *api.Work, attempt uint32) bool {
 	return w.GetDivisible() && len(w.GetInputs()) > Usual && attempt <= maxTrials
 }
 
-// IsAutomatic reports whether farm has chosen the size of a batch. Clients of earlier releases do
-// not mark such a batch, but no user can choose more than Usual inputs.
+// IsAutomatic reports whether farm has chosen the size of a batch. The stored batches of
+// early releases lack the mark, but no user can choose more than Usual inputs.
 func IsAutomatic(w *api.Work) bool {
 	return w.GetDivisible() && (w.GetAutomatic() || len(w.GetInputs()) > Usual)
 }

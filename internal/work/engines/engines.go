@@ -22,7 +22,7 @@ import (
 const Variable = "FARM_ENGINE"
 
 // FromEnvironment returns the default engine for requests. It returns "" for the vm, because a
-// request without an engine gets the vm on farms of every level.
+// request without an engine gets the vm.
 func FromEnvironment() (string, error) {
 	switch name := os.Getenv(Variable); name {
 	case "", "vm", "ssa":

@@ -78,6 +78,15 @@ func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatU
 
 const levelPrefix = "level:"
 
+// The levels that clients write into the needs of their work. Every worker machine has them, but they
+// are a part of stored tasks, schedules and deployments, and nodes recognize work by them.
+const (
+	FailedFilesLevel = 4 // the task keeps its files when it fails
+	MethodsLevel     = 6 // the task calls a method
+	DeploymentsLevel = 7 // the task describes the program of a deployment
+	RepliesLevel     = 8 // the deployed program has replies or named timers
+)
+
 // IsLevel reports whether a capability names a feature level.
 func IsLevel(capability string) bool { return strings.HasPrefix(capability, levelPrefix) }
 

@@ -27,8 +27,7 @@ type Place struct {
 // lead to a wrong result.
 func (p Place) MustExist(function string) {
 	if p.Round == 0 {
-		panic("farm." + function + ": this task is not part of a step: run it in a group of namespaces or with --rounds, " +
-			"on nodes and workers with feature level 9")
+		panic("farm." + function + ": this task is not part of a step: run it in a group of namespaces or with --rounds")
 	}
 }
 

@@ -27,7 +27,7 @@ func see(command string) remedy { return remedy{"See", command} }
 // String returns the form of the remedy in a Problem.
 func (r remedy) String() string { return r.lead + ": " + r.command }
 
-// Split returns the parts of Problem.Remedy. The command is empty for the remedies of earlier releases.
+// Split returns the parts of Problem.Remedy. The command is empty if the remedy has none.
 func Split(remedy string) (lead, command string) {
 	lead, args, found := strings.Cut(remedy, ": farm ")
 	if !found {

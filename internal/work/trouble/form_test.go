@@ -34,14 +34,13 @@ var furtherProblems = []func(*Facts){
 	func(f *Facts) { f.Paused = true },
 	func(f *Facts) { f.Status.Level, f.LargestLoops = 10, []*api.Step{{Id: "film", FileBytes: 9 << 20}} },
 	func(f *Facts) {
-		f.Status.Level, f.LargestLoops = 11, slices.Repeat([]*api.Step{{Id: "film", FileBytes: 9 << 20}}, NamedLoops)
+		f.LargestLoops = slices.Repeat([]*api.Step{{Id: "film", FileBytes: 9 << 20}}, NamedLoops)
 	},
 	func(f *Facts) { f.Status.Nodes[0].Voter, f.Status.Nodes[1].Reachable = true, false },
 	func(f *Facts) {
 		f.Limits, f.Backlog = []*api.LimitUsage{{Name: memoryLimit, Object: "n1", Used: 9, Max: 10}}, "9 tasks of jobs in queue q"
 	},
 	func(f *Facts) {
-		f.Status.Level = 9
 		f.Limits, f.Backlog = []*api.LimitUsage{{Name: memoryLimit, Object: "n1", Used: 1, Max: 1}}, "9 finished tasks that objects still want"
 	},
 	func(f *Facts) {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // problemLosses is the number of lost stretches in a row that are a problem.
@@ -60,8 +59,5 @@ func (f *finder) filesOfLoops() {
 	}
 	largest := f.LargestLoops[0].Id
 	r := remedy{"Received files give way, but the last round can stay", "farm task wait --out-dir FOLDER " + largest}
-	if !feature.ReceivedFiles.In(f.Status.GetLevel()) {
-		r = remedy{"If you no longer need the largest", "farm task remove " + largest}
-	}
 	f.add(Disk, "loops", r, "space is short, and these loops keep the most files: %s", strings.Join(holders, ", "))
 }

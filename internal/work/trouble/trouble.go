@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // Kind is a class of problems. It is the label of a metric, so the set is small and fixed.
@@ -229,10 +228,7 @@ const memoryLimit = "memory"
 
 func (f *finder) memory(l *api.LimitUsage) {
 	r := see("farm queue list")
-	refused := "no new work"
-	if feature.OwnBacklogs.In(f.Status.GetLevel()) {
-		refused += " for backlogs"
-	}
+	const refused = "no new work for backlogs"
 	memory := fmt.Sprintf("node %s's %d MiB of memory, and the largest backlog has %s", l.Object, l.Max>>20, f.Backlog)
 	switch {
 	case l.Used >= l.Max:

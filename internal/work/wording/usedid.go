@@ -11,7 +11,7 @@ import (
 // differently. Bare advice to use another ID would then charge the customer twice. So each such
 // conflict begins with Existing, and has AnotherID as its advice.
 
-// bareAdvice ends the conflicts of released nodes, and some texts that the scheduler stores.
+// bareAdvice ends some texts that the scheduler stores.
 const bareAdvice = "use another ID"
 
 // AnotherID is the advice for a request whose ID is in use.
@@ -45,10 +45,6 @@ var otherLoop = sync.OnceValue(func() *regexp.Regexp {
 // IsOtherLoop reports whether an error is the conflict of a command with the loop that has its ID.
 func IsOtherLoop(err error) bool { return err != nil && otherLoop().MatchString(err.Error()) }
 
-var overwriter = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(` by task ([^ ,]+)`)
-})
-
 // namedSet matches a set with an ID as the author of a change. The ID of its task has only hashes.
 var namedSet = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(by )task ` + hashedSet + `|task ` + hashedSet + `( has put )`)
@@ -59,12 +55,4 @@ const hashedSet = `set-[0-9a-f]{24}-[0-9a-f]{24}(?:\.\d+)?`
 // WithPlainSets returns a text about the variables of a loop without the hashes of named sets.
 func WithPlainSets(text string) string {
 	return namedSet().ReplaceAllString(text, "${1}a set or scatter with an ID${2}")
-}
-
-// Overwriters returns the tasks in api.Step.Overwrites. Nodes of release 0.10 name them only there.
-func Overwriters(overwrites string) (tasks []string) {
-	for _, match := range overwriter().FindAllStringSubmatch(overwrites, -1) {
-		tasks = append(tasks, match[1])
-	}
-	return tasks
 }

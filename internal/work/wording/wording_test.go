@@ -1,70 +1,12 @@
 package wording
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"farm/api"
 )
 
 // Releases have written the messages in these tests. Never change them.
-
-func TestReasonsOfReleasedNodes(t *testing.T) {
-	const none = api.Reason_REASON_UNSPECIFIED
-	for _, c := range []struct {
-		code    api.Code
-		message string
-		want    api.Reason
-	}{
-		{api.Code_CONFLICT, "the farm lacks some of the attached data: a chunk is missing", api.Reason_MISSING_CHUNKS},
-		{api.Code_LIMIT, "9 uploaded chunks are not used yet, which is the limit: try again later", api.Reason_UPLOADS_FULL},
-		{api.Code_LIMIT, "uploaded chunks with 9 bytes are not used yet, the limit is 9: try again later", api.Reason_UPLOADS_FULL},
-		{api.Code_LIMIT, `chunks with 9 bytes from "w" are not used yet, the limit is 9: try again later`, api.Reason_UPLOADS_FULL},
-		{api.Code_INVALID, "unknown operation: the client may be newer than this farm", api.Reason_UNKNOWN_CALL},
-		{api.Code_INVALID, "the call has no operation this farm knows", api.Reason_UNKNOWN_CALL},
-		{api.Code_LIMIT, "a chunk has 10 bytes, the limit is 9", none},
-		{api.Code_CONFLICT, "try again later", none},
-		{api.Code_INVALID, "the farm lacks some of the attached data", none},
-		{api.Code_DENIED, "unknown operation", none},
-	} {
-		if got := Reason(&api.Error{Code: c.code, Message: c.message}); got != c.want {
-			t.Errorf("%v %q has the reason %v, want %v", c.code, c.message, got, c.want)
-		}
-	}
-	if got := Reason(nil); got != none {
-		t.Errorf("no error has the reason %v", got)
-	}
-}
-
-func TestStatedReasonNeedsNoWords(t *testing.T) {
-	for _, e := range []*api.Error{MissingChunks("x"), UploadsFull("x"), UnknownCall(), {Code: api.Code_LIMIT, Reason: 99}} {
-		for _, e.Message = range []string{"", "other words", "try again later", "unknown operation"} {
-			if got := Reason(e); got != e.Reason || got == api.Reason_REASON_UNSPECIFIED {
-				t.Errorf("%v has the reason %v", e, got)
-			}
-		}
-	}
-}
-
-// Released clients ignore the reason, and match these patterns instead.
-func TestReleasedClientsUnderstandRefusals(t *testing.T) {
-	for _, c := range []struct {
-		refusal *api.Error
-		code    api.Code
-		pattern string
-	}{
-		{MissingChunks("any detail"), api.Code_CONFLICT, "^the farm lacks some of the attached data"},
-		{UploadsFull("any detail"), api.Code_LIMIT, "^any detail: try again later$"},
-		{UploadsFull("any detail: try again later"), api.Code_LIMIT, "^any detail: try again later$"},
-		{UnknownCall(), api.Code_INVALID, "unknown operation|no operation this farm knows"},
-	} {
-		if c.refusal.Code != c.code || !regexp.MustCompile(c.pattern).MatchString(c.refusal.Message) {
-			t.Errorf("a released client needs %v and %q, but gets %v", c.code, c.pattern, c.refusal)
-		}
-	}
-}
 
 func TestStoredCauses(t *testing.T) {
 	for _, c := range []struct {

@@ -128,12 +128,7 @@ func firstError(failed []error, calls int) error {
 // Start queues a call. A goroutine of the connection calls done once with the result; done must not
 // block. Start itself waits only while the pending calls have reached maxPending.
 func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) (*Call, error) {
-	if err := c.CheckLevel(ctx, submissionIn(msg)); err != nil {
-		return nil, err
-	}
-	if err := c.addDefaultEngine(ctx, msg); err != nil {
-		return nil, err
-	}
+	c.addDefaultEngine(msg)
 	size := proto.Size(msg)
 	if size > MaxCall {
 		return nil, fmt.Errorf("%w: the request has %d bytes, the limit is %d", ErrLimit, size, MaxCall)
@@ -155,6 +150,11 @@ func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*a
 		c.mu.Unlock()
 		c.pendingCredit.Release(cl.weight)
 		return nil, ErrClosed
+	}
+	if refusal := c.refusal; refusal != nil && c.holdsBack(cl) {
+		c.mu.Unlock()
+		c.pendingCredit.Release(cl.weight)
+		return nil, refusal
 	}
 	c.addCall(cl)
 	c.mu.Unlock()
@@ -194,7 +194,7 @@ func (cl *Call) abandonError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ContextError(ctx), cl.noRoom)
 }
 
-// addCall makes a new call pending and enqueues it. The caller must hold mu.
+// addCall makes a new call pending, and enqueues it unless it is held back. The caller must hold mu.
 func (c *Conn) addCall(cl *Call) {
 	c.seq++
 	cl.msg.Seq, cl.msg.LargeResults = c.seq, true
@@ -206,7 +206,9 @@ func (c *Conn) addCall(cl *Call) {
 		default:
 		}
 	}
-	c.enqueue(cl)
+	if !c.holdsBack(cl) {
+		c.enqueue(cl)
+	}
 }
 
 // enqueue appends a pending call to the queue. The caller must hold mu.

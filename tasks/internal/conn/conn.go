@@ -5,6 +5,7 @@
 // the connection opens one to another node, and sends all pending calls again in their order. That is safe,
 // because each call has an ID that the client chose. The connection asks its node for the members each
 // second. So it learns their addresses, moves to the leader, and notices a node that has stalled.
+// The first answer also tells whether the farm is too old for this client (floor.go).
 //
 // Do, DoAll and Start make calls. Watches, backups, chunks and workers have streams of their own, for which
 // Current, Dial, WithCluster and WithChunkClient provide the nodes and the token.
@@ -17,7 +18,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -94,7 +94,6 @@ type Conn struct {
 	pendingCredit *semaphore.Weighted
 	wake          chan struct{} // holds a token when queue has grown
 	active        chan struct{} // holds a token when a call has ended the rest of checkTimeouts
-	level         atomic.Uint64 // feature level of the farm, from the newest answer that AtLevel received
 
 	mu            sync.Mutex
 	closed        bool
@@ -122,6 +121,10 @@ type Conn struct {
 	movedTerm     uint64        // Raft term in which the client last moved to the leader
 	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
 
+	hasFloor   bool  // a node has stated a level of at least feature.Floor
+	asksLeader bool  // followLeaderLevel has started
+	refusal    error // ends the calls that would be held back, or nil
+
 	successor credential.Successor
 	slowDials int // see connectLimit
 }
@@ -130,7 +133,8 @@ type Conn struct {
 // the connection. timeout is how long Open, and each call, keeps trying while no node answers.
 func Open(ctx context.Context, addrs []string, timeout time.Duration, d *Dialer) (*Conn, error) {
 	c := newConn(addrs, timeout, d)
-	if _, err := c.Current(ctx); err != nil {
+	anyNode := func() (bool, error) { return true, nil }
+	if _, err := c.awaitNode(ctx, anyNode); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -170,18 +174,21 @@ type Node struct {
 }
 
 // Current returns the node that has the stream, and waits for one if necessary. It returns
-// ErrUnavailable if there is none within the client's timeout.
+// ErrUnavailable if there is none within the client's timeout. Like a call, it waits until the level
+// of the farm is known, and refuses a farm that is too old.
 func (c *Conn) Current(ctx context.Context) (Node, error) {
-	return c.awaitNode(ctx, func() error { return nil })
+	return c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, c.refusal })
 }
 
-// awaitNode is Current that also ends if giveUp returns an error. It asks again after each change of the session.
-func (c *Conn) awaitNode(ctx context.Context, giveUp func() error) (Node, error) {
+// awaitNode waits until there is a session and usable returns true. It gives up if usable returns an
+// error instead. It holds mu during each call of usable, and asks again after each setSession.
+func (c *Conn) awaitNode(ctx context.Context, usable func() (bool, error)) (Node, error) {
 	timeout := time.NewTimer(c.timeout)
 	defer timeout.Stop()
 	for {
 		c.mu.Lock()
 		s, changed, closed, denied := c.session, c.changed, c.closed, c.denied
+		isUsable, reason := usable()
 		c.mu.Unlock()
 		if closed {
 			return Node{}, ErrClosed
@@ -189,11 +196,11 @@ func (c *Conn) awaitNode(ctx context.Context, giveUp func() error) (Node, error)
 		if denied != nil {
 			return Node{}, denied
 		}
-		if s != nil {
+		if s != nil && isUsable {
 			return Node{Addr: s.addr, Channel: s.client}, nil
 		}
-		if err := giveUp(); err != nil {
-			return Node{}, err
+		if reason != nil {
+			return Node{}, reason
 		}
 		select {
 		case <-changed:

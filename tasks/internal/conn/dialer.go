@@ -66,7 +66,7 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	}
 	c.mu.Unlock()
 	switch {
-	case status.Code(err) == codes.Unimplemented:
+	case status.Code(err) == codes.Unimplemented: // a farm in memory has no health service
 		return nil
 	case first && errors.Is(err, credential.ErrDates):
 		return fmt.Errorf("%w: %w", ErrDenied, err)
@@ -82,6 +82,11 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 func (c *Conn) CheckSuccessor() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.successorError()
+}
+
+// successorError is CheckSuccessor for a caller that holds mu.
+func (c *Conn) successorError() error {
 	if err := c.successor.Err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrDenied, err)
 	}

@@ -1,32 +1,21 @@
 package conn
 
 import (
-	"context"
-
 	"farm/api"
 	"farm/internal/work/engines"
-	"farm/internal/work/feature"
 )
 
 // addDefaultEngine puts the client's default engine into each part of a call that can create a
-// namespace or run a cell. It refuses such a call if the farm would ignore that engine.
-func (c *Conn) addDefaultEngine(ctx context.Context, msg *api.Call) error {
+// namespace or run a cell.
+func (c *Conn) addDefaultEngine(msg *api.Call) {
 	if c.DefaultEngine == "" {
-		return nil
+		return
 	}
-	fields := defaultEngineFields(msg)
-	if len(fields) == 0 {
-		return nil
-	}
-	if err := c.Require(ctx, feature.DefaultEngine); err != nil {
-		return err
-	}
-	for _, field := range fields {
+	for _, field := range defaultEngineFields(msg) {
 		if *field == "" { // the connection can still be reading a repeated call
 			*field = c.DefaultEngine
 		}
 	}
-	return nil
 }
 
 // defaultEngineFields returns the fields of a call that take the default engine.

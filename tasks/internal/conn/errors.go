@@ -68,11 +68,10 @@ func ReplyError(e *api.Error) error {
 	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
 		sentinel = ErrUnavailable
 	}
-	reason := wording.Reason(e)
-	if e.Message == "" && reason == api.Reason_REASON_UNSPECIFIED {
+	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
 	}
-	return &refusalError{sentinel: sentinel, reason: reason, message: wording.WithSafeAdvice(e.Message)}
+	return &refusalError{sentinel: sentinel, reason: e.Reason, message: wording.WithSafeAdvice(e.Message)}
 }
 
 // refusalError is the error of a reply.

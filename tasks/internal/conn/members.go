@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,6 +22,11 @@ func (c *Conn) askMembers(s *session) {
 	}
 	cl := &Call{internal: true, started: time.Now(), msg: membersQuestion()}
 	cl.done = func(r *api.Reply, err error) {
+		c.mu.Lock()
+		if c.session == s {
+			c.noteLevel(r.GetStatus().GetLevel())
+		}
+		c.mu.Unlock()
 		if err == nil && r.GetStatus() != nil {
 			c.updateMembers(s, r.GetStatus())
 		}
@@ -107,7 +113,7 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 // workers it also asks for the leader, which costs the nodes less than a connection that they refuse.
 // It returns the error of CheckSuccessor as soon as there is one.
 func (c *Conn) WorkerAddresses(ctx context.Context) (own, leader string, err error) {
-	node, err := c.awaitNode(ctx, c.CheckSuccessor)
+	node, err := c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, cmp.Or(c.successorError(), c.refusal) })
 	if err != nil {
 		return "", "", err
 	}

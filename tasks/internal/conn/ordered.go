@@ -6,20 +6,17 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/feature"
 )
 
 // Unanswered calls can overtake each other when the leader changes or is overloaded, but a namespace
 // runs its tasks in the order of their submission. So each submission names the task that it follows
 // (ordered_chain.go), and the farm refuses one that comes too early. A further round repeats those.
-// A farm without that feature gets one task of each namespace at a time (ordered_waves.go).
 
 // sequence is a list of submissions of which some share a namespace.
 type sequence struct {
-	conn      *Conn
-	calls     []*api.Call
-	each      func(i int, r *api.Reply)
-	canFollow bool
+	conn  *Conn
+	calls []*api.Call
+	each  func(i int, r *api.Reply)
 
 	failed []error         // for each call
 	old    []bool          // for each call: its ID is in use, so the existence of that task proves nothing about earlier calls
@@ -28,56 +25,37 @@ type sequence struct {
 
 // doInOrder is DoAll for a sequence.
 func (c *Conn) doInOrder(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	canFollow, err := c.Has(ctx, feature.Following)
 	s := sequence{
-		conn: c, calls: calls, each: each, canFollow: canFollow,
+		conn: c, calls: calls, each: each,
 		failed: make([]error, len(calls)), old: make([]bool, len(calls)), halted: map[string]bool{},
 	}
-	if canFollow {
-		err = c.findOld(ctx, calls, s.old)
-	}
-	if err != nil {
+	if err := c.findOld(ctx, calls, s.old); err != nil {
 		return &CallError{Calls: len(calls), Err: err}
 	}
-	for _, part := range s.parts() {
-		if !s.submit(ctx, part) {
-			break
-		}
-	}
+	s.submit(ctx)
 	return firstError(s.failed, len(calls))
 }
 
-// parts returns the indexes of the calls, in groups that can be in flight together.
-func (s *sequence) parts() [][]int {
-	if !s.canFollow {
-		return waves(s.calls)
-	}
-	all := make([]int, len(s.calls))
-	for i := range all {
-		all[i] = i
-	}
-	return [][]int{all}
-}
-
-// submit sends calls in rounds, and reports whether the farm has decided on all of them.
-func (s *sequence) submit(ctx context.Context, pending []int) bool {
+// submit sends the calls in rounds, until the farm has decided on all of them or gives no answer.
+func (s *sequence) submit(ctx context.Context) {
 	isHalted := func(i int) bool { return s.halted[s.calls[i].GetSubmit().Namespace] }
-	pending = slices.DeleteFunc(pending, isHalted)
+	pending := make([]int, len(s.calls)) // indexes of the calls
+	for i := range pending {
+		pending[i] = i
+	}
 	size := len(pending)
 	for isFirstRound := true; len(pending) > 0; isFirstRound = false {
 		round := s.newRound(pending[:min(size, len(pending))])
-		if s.canFollow {
-			s.chain(round, isFirstRound)
-		}
+		s.chain(round, isFirstRound)
 		errs := s.send(ctx, round)
 		halted := len(s.halted)
 		again := s.settle(round, errs)
 		if last := len(errs) - 1; last < len(round)-1 { // that call could not start
 			s.failed[round[last].index] = errs[last]
-			return false
+			return
 		}
 		if slices.ContainsFunc(errs, isUnanswered) {
-			return false
+			return
 		}
 		settled := len(round) - len(again)
 		pending = pending[settled:]
@@ -88,7 +66,6 @@ func (s *sequence) submit(ctx context.Context, pending []int) bool {
 		// If every round had all remaining calls, many refusals would take quadratic time.
 		size = max(4*settled, len(round)/2)
 	}
-	return true
 }
 
 // send is doAtOnce for a round.

@@ -14,7 +14,6 @@ import (
 // modelFarm decides on submissions like the scheduler. It answers them after a millisecond of fake
 // time, so the clock counts the rounds.
 type modelFarm struct {
-	level     uint64
 	freesKeys bool // each task ends before the next submission arrives
 	exists    map[string]bool
 	owners    map[string]string
@@ -24,7 +23,7 @@ type modelFarm struct {
 func (f *modelFarm) answer(_ *fake.Node, stream *fake.Stream, c *api.Call) *api.Reply {
 	switch {
 	case c.GetStatus() != nil:
-		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: f.level}}}
+		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{}}}
 	case c.GetSubmit() == nil:
 		return fake.Failure(api.Code_NOT_FOUND, "no such task")
 	}
@@ -40,7 +39,7 @@ func (f *modelFarm) decide(task *api.Submit) *api.Reply {
 		return fake.Failure(api.Code_INVALID, "refused")
 	case owner != "":
 		return fake.Done(owner)
-	case f.level >= 8 && !f.exists[task.Follows]:
+	case !f.exists[task.Follows]:
 		return fake.Failure(api.Code_NOT_FOUND, "too early")
 	}
 	if task.Unique != nil && !f.freesKeys {
@@ -85,23 +84,22 @@ func parseList(list string) (calls []*api.Call) {
 
 func TestLongListsNeedFewRounds(t *testing.T) {
 	for name, c := range map[string]struct {
-		level   uint64
 		word    func(i int) string
 		created int
 		rounds  int64
 	}{
-		"customers":      {7, func(i int) string { return fmt.Sprint(i/3, ".", i) }, 120, 3},
-		"long lines":     {7, func(i int) string { return fmt.Sprint(i/12, ".", i) }, 120, 12},
-		"pairs":          {8, func(i int) string { return fmt.Sprint("a.", i, "/", i/2) }, 60, 1},
-		"shared keys":    {8, func(i int) string { return fmt.Sprint(i%7, ".", i, "/", i/2) }, 60, 1},
-		"while queued":   {8, func(i int) string { return fmt.Sprint("a.", i, "/", i/2, "/queued") }, 60, 3},
-		"earlier holder": {8, func(i int) string { return fmt.Sprint("a.", i, strings.Repeat("/held", i%2)) }, 60, 2},
+		"customers":      {func(i int) string { return fmt.Sprint(i/3, ".", i) }, 120, 1},
+		"long lines":     {func(i int) string { return fmt.Sprint(i/12, ".", i) }, 120, 1},
+		"pairs":          {func(i int) string { return fmt.Sprint("a.", i, "/", i/2) }, 60, 1},
+		"shared keys":    {func(i int) string { return fmt.Sprint(i%7, ".", i, "/", i/2) }, 60, 1},
+		"while queued":   {func(i int) string { return fmt.Sprint("a.", i, "/", i/2, "/queued") }, 60, 3},
+		"earlier holder": {func(i int) string { return fmt.Sprint("a.", i, strings.Repeat("/held", i%2)) }, 60, 2},
 	} {
 		words := make([]string, 120)
 		for i := range words {
 			words[i] = c.word(i)
 		}
-		f := modelFarm{level: c.level}
+		f := modelFarm{}
 		if _, rounds := f.play(t, strings.Join(words, " ")); rounds != c.rounds || len(f.created) != c.created {
 			t.Errorf("%s: %d tasks in %d rounds, want %d in %d", name, len(f.created), rounds, c.created, c.rounds)
 		}
@@ -117,7 +115,7 @@ func TestRepeatedKeyThatIsFree(t *testing.T) {
 		".1!/k a.2/k a.3":               "[a.2 a.3] [ a.2 a.3]",
 		"a.1/k a.2!/k a.3":              "[a.1 a.3] [a.1  a.3]",
 	} {
-		f := modelFarm{level: 8, freesKeys: true}
+		f := modelFarm{freesKeys: true}
 		answers, _ := f.play(t, list)
 		if got := fmt.Sprint(f.created, answers); got != want {
 			t.Errorf("%s: the tasks and the answers are %s, want %s", list, got, want)
@@ -134,29 +132,12 @@ func TestTaskThatMayNeverRunReplacesNoOther(t *testing.T) {
 	} {
 		calls := parseList("a.1/k a.2/k a.3")
 		doom(calls[0].GetSubmit())
-		f := modelFarm{level: 8, freesKeys: true, exists: map[string]bool{"": true}}
+		f := modelFarm{freesKeys: true, exists: map[string]bool{"": true}}
 		faketime.Test(t, func(t *testing.T) {
 			err := open(t, fake.Start(t, f.answer)).DoAll(testContext(t), calls, func(int, *api.Reply) {})
 			if got, want := fmt.Sprint(f.created), "[a.1 a.2 a.3]"; err != nil || got != want {
 				t.Errorf("%s: the tasks are %s, want %s; the error is %v", name, got, want, err)
 			}
 		})
-	}
-}
-
-func TestWavesKeepRelatedTasksInOrder(t *testing.T) {
-	imports := func(name string) *api.Work { return &api.Work{Source: `import x "ns/` + name + `"; x.N++`} }
-	for name, relate := range map[string]func(a2, b1 *api.Submit){
-		"key":        func(a2, b1 *api.Submit) { b1.Unique = a2.Unique },
-		"ID":         func(a2, b1 *api.Submit) { b1.Id = a2.Id },
-		"dependency": func(a2, b1 *api.Submit) { b1.After = []string{a2.Id} },
-		"imports":    func(_, b1 *api.Submit) { b1.Work = imports("a") },
-		"imported":   func(a2, _ *api.Submit) { a2.Work = imports("b") },
-	} {
-		calls := parseList("a.1 a.2/k b.1 b.2 c.1")
-		relate(calls[1].GetSubmit(), calls[2].GetSubmit())
-		if got, want := fmt.Sprint(waves(calls)), "[[0 4] [1 2] [3]]"; got != want {
-			t.Errorf("%s: the waves are %s, want %s", name, got, want)
-		}
 	}
 }

@@ -23,7 +23,10 @@ func TestUrgentCallsOvertakeInputs(t *testing.T) {
 			}
 			return &api.Reply{}, nil
 		})
-		node := fake.Start(t, func(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
+		node := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetStatus().GetMembers() {
+				return fake.Default(n, st, c)
+			}
 			if c.GetSubmit() != nil {
 				time.Sleep(time.Second)
 			}

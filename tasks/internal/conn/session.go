@@ -22,7 +22,6 @@ import (
 	"farm/internal/base/net/slowlink"
 	"farm/internal/base/text"
 	"farm/internal/credential"
-	"farm/internal/work/wording"
 )
 
 // session is one stream to a node.
@@ -118,6 +117,7 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}),
 	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 	grpc.WithIdleTimeout(0),
+	grpc.WithUserAgent(userAgent),
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),
 	grpc.WithContextDialer(dialTCP),
@@ -281,8 +281,9 @@ func (c *Conn) beginSession(s *session) {
 	c.queue = c.queue[:0]
 	c.abandoned = nil // these reads have ended with their stream
 	c.answeredSeq = 0
+	c.refusal = nil // the nodes may have restarted with a newer version
 	for _, cl := range c.pending {
-		if !cl.internal {
+		if !cl.internal && !c.holdsBack(cl) {
 			cl.sent = time.Time{}
 			c.queue = append(c.queue, cl)
 			cl.queued = true
@@ -409,9 +410,6 @@ func (c *Conn) read(s *session) error {
 				c.enqueue(cl)
 				continue
 			}
-			if r.Error != nil && cl.msg.GetReadObject() != nil {
-				r.Error.Reason = wording.ReasonOfRead(r.Error)
-			}
 			if !cl.internal {
 				s.lastServed = now
 			}
@@ -439,6 +437,7 @@ func (c *Conn) read(s *session) error {
 func (c *Conn) retryLater(s *session, cl *Call, why *api.Error, now time.Time) {
 	if cl.internal {
 		c.removePending(cl)
+		c.noteLevel(0)
 		return
 	}
 	c.lastErr = fmt.Errorf("%s: %s", s.addr, why.Message)

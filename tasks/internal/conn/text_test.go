@@ -13,7 +13,6 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/dev/faketime"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/fake"
 )
 
@@ -64,7 +63,6 @@ func TestInvalidTextInCalls(t *testing.T) {
 		if err := run(t, c); err != nil {
 			t.Fatal(err)
 		}
-		c.level.Store(feature.Resources.Level()) // otherwise the client refuses resources before it looks at their names
 		calls := 0
 		root := &api.Call{}
 		withInvalidText(root, root.ProtoReflect(), 5, func(field string, m proto.Message) {

@@ -53,6 +53,9 @@ func (c *Conn) nextCheck(now time.Time) time.Duration {
 // transfer has more time. The caller must hold mu.
 func (c *Conn) timedOut(cl *Call, now time.Time) bool {
 	since := cl.started
+	if c.holdsBack(cl) {
+		return now.Sub(since) > c.timeout
+	}
 	if cl.refusedSince.Before(c.lastAccepted) {
 		cl.refusedSince = time.Time{} // the farm works again, and the repeated call waits behind other inputs
 	}

@@ -111,7 +111,12 @@ func TestClientLeavesSilentNode(t *testing.T) {
 func TestClientLeavesDeadNode(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		other := fake.Start(t, fake.Default)
-		mute := fake.Start(t, func(*fake.Node, *fake.Stream, *api.Call) *api.Reply { return nil })
+		mute := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if len(n.Calls()) == 0 { // it dies with the first call of the user
+				return fake.Default(n, st, c)
+			}
+			return nil
+		})
 		c := open(t, mute, other)
 		if err := run(t, c); err != nil {
 			t.Fatal(err)

@@ -14,10 +14,11 @@ import (
 
 	"farm/api"
 	"farm/internal/base/net/hosts"
+	"farm/internal/work/feature"
 )
 
 // Answer returns the reply to a call, or nil to send none now. A test can also answer later on the stream, in
-// any order.
+// any order. A returned status without a level gets feature.Floor.
 type Answer func(n *Node, st *Stream, c *api.Call) *api.Reply
 
 // Node is a node that records its calls. Set its fields before the first call.
@@ -107,6 +108,9 @@ func (n *Node) Do(g api.Farm_DoServer) error {
 		for _, c := range m.Calls {
 			if r := n.answer(n, st, c); r != nil {
 				r.Seq = c.Seq
+				if s := r.GetStatus(); s != nil && s.Level == 0 {
+					s.Level = feature.Floor
+				}
 				out = append(out, r)
 			}
 		}
@@ -176,6 +180,10 @@ func Default(_ *Node, _ *Stream, c *api.Call) *api.Reply {
 		return Done(op.Submit.Id)
 	case *api.Call_Wait:
 		return Done(op.Wait.Id)
+	case *api.Call_CheckCode:
+		return &api.Reply{Result: &api.Reply_Findings{Findings: &api.Findings{}}}
+	case *api.Call_ListQueues, *api.Call_ListMapTasks:
+		return Failure(api.Code_NOT_FOUND, "the list is empty")
 	}
 	return Failure(api.Code_INVALID, "unknown")
 }

@@ -18,7 +18,7 @@ import (
 // the task's deadline, whichever is earlier.
 func testContext(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (time.Duration, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (time.Duration, error) {
 		deadline, ok := ctx.Deadline()
 		if !ok {
 			return 0, errors.New("there is no deadline")
@@ -41,7 +41,7 @@ func testContext(t *testing.T, s *suite) {
 		{tasks.Task{Within: 2 * time.Hour}, 2 * time.Hour},
 		{tasks.Task{Deadline: time.Now().Add(30 * time.Minute)}, 30 * time.Minute},
 	} {
-		got, err := tasks.Call[time.Duration](t.Context(), s.Client, name, 1, c.task)
+		got, err := call[time.Duration](t.Context(), s.Client, name, 1, c.task)
 		if err != nil || got > c.want+time.Second || got < c.want-time.Minute {
 			t.Errorf("the handler has %v, %v; it should have %v", got, err, c.want)
 		}
@@ -55,7 +55,7 @@ func testLastFailure(t *testing.T, s *suite) {
 	var mu sync.Mutex
 	last := map[string][]bool{}
 	failures := map[string][]string{}
-	tasks.HandleFunc(mux, name, func(ctx context.Context, how string) error {
+	handleFunc(mux, name, func(ctx context.Context, how string) error {
 		a := tasks.FromContext(ctx)
 		mu.Lock()
 		last[a.Task] = append(last[a.Task], a.Last)
@@ -99,7 +99,7 @@ func testLastFailure(t *testing.T, s *suite) {
 		{"succeeds", tasks.Task{}, []bool{true}, 0},
 	} {
 		c.options.ID = tasks.NewID()
-		_, err := tasks.Call[any](t.Context(), s.Client, name, c.how, c.options)
+		_, err := call[any](t.Context(), s.Client, name, c.how, c.options)
 		mu.Lock()
 		if got := last[c.options.ID]; !slices.Equal(got, c.last) {
 			t.Errorf("%s: the attempts were told %v, not %v", c.how, got, c.last)
@@ -118,7 +118,7 @@ func testLastFailure(t *testing.T, s *suite) {
 // testAfterResults checks that a task can read the results of the tasks on which it depends.
 func testAfterResults(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, n int) (int, error) {
+	handle(mux, name, func(ctx context.Context, n int) (int, error) {
 		others, err := tasks.FromContext(ctx).After(ctx)
 		for _, other := range others {
 			var x int
@@ -132,13 +132,13 @@ func testAfterResults(t *testing.T, s *suite) {
 	s.serve(t, mux, tasks.WorkerOptions{})
 	var after []string
 	for i := range 3 {
-		h, err := tasks.Submit(t.Context(), s.Client, name, i+1, tasks.Task{})
+		h, err := submit(t.Context(), s.Client, name, i+1, tasks.Task{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		after = append(after, h.ID)
 	}
-	if got, err := tasks.Call[int](t.Context(), s.Client, name, 0, tasks.Task{After: after}); err != nil || got != 123 {
+	if got, err := call[int](t.Context(), s.Client, name, 0, tasks.Task{After: after}); err != nil || got != 123 {
 		t.Errorf("got %d, %v", got, err)
 	}
 	testResultOf(t, s, after)
@@ -150,16 +150,16 @@ func testAfterResults(t *testing.T, s *suite) {
 // testResultOf reads the results 1, 2 and 3 of three tasks by their IDs.
 func testResultOf(t *testing.T, s *suite, after []string) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, id string) (n int, err error) {
+	handle(mux, name, func(ctx context.Context, id string) (n int, err error) {
 		err = tasks.FromContext(ctx).Result(ctx, id, &n)
 		return n, tasks.DoNotRetry(err)
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	if got, err := tasks.Call[int](t.Context(), s.Client, name, after[1], tasks.Task{After: after}); err != nil || got != 2 {
+	if got, err := call[int](t.Context(), s.Client, name, after[1], tasks.Task{After: after}); err != nil || got != 2 {
 		t.Errorf("the result of another task is %d, %v", got, err)
 	}
 	self := tasks.NewID()
-	if _, err := tasks.Call[int](t.Context(), s.Client, name, self, tasks.Task{ID: self}); err == nil || !strings.Contains(err.Error(), "running") {
+	if _, err := call[int](t.Context(), s.Client, name, self, tasks.Task{ID: self}); err == nil || !strings.Contains(err.Error(), "running") {
 		t.Errorf("the result of a task that has not ended: %v", err)
 	}
 }
@@ -167,7 +167,7 @@ func testResultOf(t *testing.T, s *suite, after []string) {
 // testParent lists and cancels the tasks that one task has submitted, and no others.
 func testParent(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, n int) (int, error) {
+	handle(mux, name, func(ctx context.Context, n int) (int, error) {
 		for range n {
 			if _, err := tasks.FromContext(ctx).Submit(tasks.Task{Handler: name, Input: json.RawMessage("0"), Delay: time.Hour}); err != nil {
 				return 0, err
@@ -178,7 +178,7 @@ func testParent(t *testing.T, s *suite) {
 	s.serve(t, mux, tasks.WorkerOptions{})
 	parents := []string{tasks.NewID(), tasks.NewID()}
 	for _, id := range parents {
-		if _, err := tasks.Call[int](t.Context(), s.Client, name, 3, tasks.Task{ID: id}); err != nil {
+		if _, err := call[int](t.Context(), s.Client, name, 3, tasks.Task{ID: id}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -211,12 +211,12 @@ func testParent(t *testing.T, s *suite) {
 func testScheduledTime(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	told := make(chan time.Time, 1000)
-	tasks.HandleFunc(mux, name, func(ctx context.Context, _ int) error {
+	handleFunc(mux, name, func(ctx context.Context, _ int) error {
 		told <- tasks.FromContext(ctx).Scheduled
 		return nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	if _, err := tasks.Call[any](t.Context(), s.Client, name, 1, tasks.Task{}); err != nil {
+	if _, err := call[any](t.Context(), s.Client, name, 1, tasks.Task{}); err != nil {
 		t.Fatal(err)
 	}
 	if at := receive(t, "a task of a client", told); !at.IsZero() {
@@ -276,7 +276,7 @@ func testManyWatches(t *testing.T, s *suite) {
 // client retries the task.
 func testEarlier(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.HandleFunc(mux, name, func(ctx context.Context, _ int) error {
+	handleFunc(mux, name, func(ctx context.Context, _ int) error {
 		a := tasks.FromContext(ctx)
 		fmt.Fprint(a, "output ", a.Number)
 		if a.Number < 4 {
@@ -285,7 +285,7 @@ func testEarlier(t *testing.T, s *suite) {
 		return nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 2, Backoff: -1})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 2, Backoff: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func testCheckpoint(t *testing.T, s *suite) {
 	}
 	mux, name := tasks.NewMux(), newHandlerName()
 	attempts := make(chan *tasks.Attempt, 5)
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (string, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
 		a := tasks.FromContext(ctx)
 		p := progress{Inf: math.Inf(a.Number - 2)}
 		if found, err := a.LoadCheckpoint(ctx, &p); err != nil || found != (a.Number > 1) {
@@ -68,7 +68,7 @@ func testCheckpoint(t *testing.T, s *suite) {
 // testCheckpointLimits checks the refusals, and that they leave the previous checkpoint.
 func testCheckpointLimits(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.HandleFunc(mux, name, func(ctx context.Context, _ int) error {
+	handleFunc(mux, name, func(ctx context.Context, _ int) error {
 		a := tasks.FromContext(ctx)
 		check := func(err, want error, text string) {
 			if !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), text) {

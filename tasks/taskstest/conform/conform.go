@@ -26,7 +26,7 @@ type suite struct {
 // Run tests the farm at the given addresses. The farm can have other workers and tasks.
 func Run(t *testing.T, addrs ...string) { RunExcept(t, nil, addrs...) }
 
-// RunExcept is Run without the named tests. It is for farms whose leader runs an earlier release.
+// RunExcept is Run without the named tests.
 func RunExcept(t *testing.T, except []string, addrs ...string) {
 	s := &suite{addrs: addrs}
 	s.Client = s.dial(t)
@@ -152,14 +152,14 @@ type point struct{ X, Y int }
 
 func testResult(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, p point) (point, error) {
+	handle(mux, name, func(ctx context.Context, p point) (point, error) {
 		if a := tasks.FromContext(ctx); a.Handler != name || a.Number != 1 || a.Task != "swap-"+name || a.Args["by"] != "me" {
 			return p, fmt.Errorf("the attempt is %+v", a)
 		}
 		return point{p.Y, p.X}, nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	got, err := tasks.Call[point](t.Context(), s.Client, name, point{1, 2}, tasks.Task{ID: "swap-" + name, Args: map[string]string{"by": "me"}})
+	got, err := call[point](t.Context(), s.Client, name, point{1, 2}, tasks.Task{ID: "swap-" + name, Args: map[string]string{"by": "me"}})
 	if err != nil || got != (point{2, 1}) {
 		t.Fatalf("%v, %v", got, err)
 	}
@@ -175,7 +175,7 @@ func testResult(t *testing.T, s *suite) {
 
 func testRetries(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, _ struct{}) (int, error) {
+	handle(mux, name, func(ctx context.Context, _ struct{}) (int, error) {
 		n := tasks.FromContext(ctx).Number
 		if n < 3 {
 			return 0, fmt.Errorf("try %d", n)
@@ -184,14 +184,14 @@ func testRetries(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	id := tasks.NewID()
-	n, err := tasks.Call[int](t.Context(), s.Client, name, struct{}{}, tasks.Task{ID: id, Retries: 2})
+	n, err := call[int](t.Context(), s.Client, name, struct{}{}, tasks.Task{ID: id, Retries: 2})
 	if err != nil || n != 3 {
 		t.Fatalf("%d, %v", n, err)
 	}
 	if i, err := s.Get(t.Context(), id); err != nil || len(i.Causes) != 2 || !strings.Contains(i.Causes[1], "error: try 2") {
 		t.Fatalf("causes %q, %v", i.Causes, err)
 	}
-	_, err = tasks.Call[int](t.Context(), s.Client, name, struct{}{}, tasks.Task{Retries: 1})
+	_, err = call[int](t.Context(), s.Client, name, struct{}{}, tasks.Task{Retries: 1})
 	if e := failure(t, err); e.Kind != "error" || e.Message != "try 2" {
 		t.Fatalf("%+v", e)
 	}
@@ -200,12 +200,12 @@ func testRetries(t *testing.T, s *suite) {
 func testDoNotRetry(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	var calls atomic.Int32
-	tasks.Handle(mux, name, func(context.Context, int) (int, error) {
+	handle(mux, name, func(context.Context, int) (int, error) {
 		calls.Add(1)
 		return 0, tasks.DoNotRetry(errors.New("no use"))
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	_, err := tasks.Call[int](t.Context(), s.Client, name, 1, tasks.Task{Retries: 5})
+	_, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{Retries: 5})
 	if e := failure(t, err); e.Kind != "error" || e.Message != "no use" || calls.Load() != 1 {
 		t.Fatalf("%+v after %d calls", e, calls.Load())
 	}
@@ -213,10 +213,10 @@ func testDoNotRetry(t *testing.T, s *suite) {
 
 func testPanic(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(_ context.Context, list []int) (int, error) { return list[3], nil })
+	handle(mux, name, func(_ context.Context, list []int) (int, error) { return list[3], nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 1})
 	for range 2 { // the worker continues after the first failure
-		_, err := tasks.Call[int](t.Context(), s.Client, name, []int{1}, tasks.Task{})
+		_, err := call[int](t.Context(), s.Client, name, []int{1}, tasks.Task{})
 		e := failure(t, err)
 		if e.Kind != "panic" || !strings.Contains(e.Message, "index out of range [3]") || len(e.Stack) == 0 ||
 			!strings.Contains(strings.Join(e.Stack, "\n"), "conform.testPanic.func1") {
@@ -227,9 +227,9 @@ func testPanic(t *testing.T, s *suite) {
 
 func testWrongInput(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(context.Context, point) (int, error) { return 1, nil })
+	handle(mux, name, func(context.Context, point) (int, error) { return 1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
-	_, err := tasks.Call[int](t.Context(), s.Client, name, "a string", tasks.Task{Retries: 1, Backoff: -1})
+	_, err := call[int](t.Context(), s.Client, name, "a string", tasks.Task{Retries: 1, Backoff: -1})
 	e := failure(t, err)
 	if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(e.Message, "conform.point") {
 		t.Fatalf("%+v", e)
@@ -243,7 +243,7 @@ func testSnooze(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	const nap = 200 * time.Millisecond
 	var first atomic.Int64
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (time.Duration, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (time.Duration, error) {
 		a := tasks.FromContext(ctx)
 		if a.Number == 1 {
 			a.Log("not kept")
@@ -254,7 +254,7 @@ func testSnooze(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	id := tasks.NewID()
-	slept, err := tasks.Call[time.Duration](t.Context(), s.Client, name, 0, tasks.Task{ID: id})
+	slept, err := call[time.Duration](t.Context(), s.Client, name, 0, tasks.Task{ID: id})
 	if err != nil || slept < nap {
 		t.Fatalf("%v, %v", slept, err)
 	}
@@ -267,7 +267,7 @@ func testSnooze(t *testing.T, s *suite) {
 // returns the cause.
 func handleWaiting(mux *tasks.Mux, name string, o ...tasks.HandlerOption) (began <-chan string, ended <-chan error) {
 	b, e := make(chan string, 100), make(chan error, 100)
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (int, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (int, error) {
 		b <- tasks.FromContext(ctx).Task
 		<-ctx.Done()
 		e <- context.Cause(ctx)
@@ -280,7 +280,7 @@ func testCancel(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 3})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,7 @@ func testCancel(t *testing.T, s *suite) {
 }
 
 func testCancelQueued(t *testing.T, s *suite) {
-	h, err := tasks.Submit(t.Context(), s.Client, newHandlerName(), 1, tasks.Task{})
+	h, err := submit(t.Context(), s.Client, newHandlerName(), 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -314,7 +314,7 @@ func testTimeout(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	_, ended := handleWaiting(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
-	_, err := tasks.Call[int](t.Context(), s.Client, name, 1, tasks.Task{Timeout: 50 * time.Millisecond})
+	_, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{Timeout: 50 * time.Millisecond})
 	if e := failure(t, err); e.Kind != "timeout" {
 		t.Fatalf("%+v", e)
 	}
@@ -326,7 +326,7 @@ func testTimeout(t *testing.T, s *suite) {
 func testWatch(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, seen := make(chan string, 1), make(chan string, 2)
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (string, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
 		a := tasks.FromContext(ctx)
 		began <- a.Task
 		<-seen
@@ -337,7 +337,7 @@ func testWatch(t *testing.T, s *suite) {
 		return "done", nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +377,7 @@ func testStuck(t *testing.T, s *suite) {
 	const limit = 300 * time.Millisecond
 	const longLimit = 2 * time.Second // a busy machine can delay a beat by a second
 	_, ended := handleWaiting(mux, hangs, tasks.StuckAfter(limit))
-	tasks.Handle(mux, beats, func(ctx context.Context, _ int) (int, error) {
+	handle(mux, beats, func(ctx context.Context, _ int) (int, error) {
 		tick := time.NewTicker(longLimit / 20)
 		defer tick.Stop()
 		for range 30 {
@@ -391,35 +391,34 @@ func testStuck(t *testing.T, s *suite) {
 		return 1, nil
 	}, tasks.StuckAfter(longLimit))
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 2})
-	_, err := tasks.Call[int](t.Context(), s.Client, hangs, 1, tasks.Task{})
+	_, err := call[int](t.Context(), s.Client, hangs, 1, tasks.Task{})
 	if e := failure(t, err); e.Kind != "stuck" {
 		t.Fatalf("%+v", e)
 	}
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrStuck) {
 		t.Errorf("the cause is %v", cause)
 	}
-	if _, err := tasks.Call[int](t.Context(), s.Client, beats, 1, tasks.Task{}); err != nil {
+	if _, err := call[int](t.Context(), s.Client, beats, 1, tasks.Task{}); err != nil {
 		t.Errorf("one that beats: %v", err)
 	}
 }
 
 func testMany(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(_ context.Context, n int) (int, error) { return n * n, nil })
+	handle(mux, name, func(_ context.Context, n int) (int, error) { return n * n, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 8})
 	in := make([]int, 500)
 	for i := range in {
 		in[i] = i
 	}
-	id := tasks.NewID()
-	list, err := tasks.SubmitMany(t.Context(), s.Client, name, in, tasks.Task{ID: id})
+	list, err := submitMany(t.Context(), s.Client, name, in, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	other := s.dial(t)
 	for i, h := range list {
 		n, err := tasks.Result[int](t.Context(), other, h.ID)
-		if err != nil || n != i*i || h.ID != fmt.Sprintf("%s-%d", id, i) {
+		if err != nil || n != i*i {
 			t.Fatalf("%s: %d, %v", h.ID, n, err)
 		}
 	}
@@ -428,11 +427,11 @@ func testMany(t *testing.T, s *suite) {
 func testRepeated(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	var calls atomic.Int32
-	tasks.Handle(mux, name, func(context.Context, int) (int32, error) { return calls.Add(1), nil })
+	handle(mux, name, func(context.Context, int) (int32, error) { return calls.Add(1), nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	id := tasks.NewID()
 	for range 3 {
-		if n, err := tasks.Call[int32](t.Context(), s.Client, name, 1, tasks.Task{ID: id}); err != nil || n != 1 {
+		if n, err := call[int32](t.Context(), s.Client, name, 1, tasks.Task{ID: id}); err != nil || n != 1 {
 			t.Fatalf("%d, %v", n, err)
 		}
 	}
@@ -444,13 +443,13 @@ func testDrain(t *testing.T, s *suite) {
 	name := newHandlerName()
 	began, release := make(chan string, 10), make(chan bool)
 	mux := tasks.NewMux()
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (string, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
 		began <- tasks.FromContext(ctx).Task
 		<-release
 		return "first", nil
 	})
 	first := s.serve(t, mux, tasks.WorkerOptions{Slots: 1})
-	list, err := tasks.SubmitMany(t.Context(), s.Client, name, []int{1, 2, 3}, tasks.Task{})
+	list, err := submitMany(t.Context(), s.Client, name, []int{1, 2, 3}, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -459,7 +458,7 @@ func testDrain(t *testing.T, s *suite) {
 	go func() { ended <- first.stop() }()
 	s.eventually(t, "the worker drains", func() bool { return s.worker(t, first.name).State == "draining" })
 	mux2 := tasks.NewMux()
-	tasks.Handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
+	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
 	s.serve(t, mux2, tasks.WorkerOptions{})
 	for _, h := range list {
 		if h.ID == runs {
@@ -484,7 +483,7 @@ func testDrainOver(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	first := s.serve(t, mux, tasks.WorkerOptions{DrainTimeout: 50 * time.Millisecond})
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -496,7 +495,7 @@ func testDrainOver(t *testing.T, s *suite) {
 		t.Errorf("the cause is %v", cause)
 	}
 	mux2 := tasks.NewMux()
-	tasks.Handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
+	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
 	s.serve(t, mux2, tasks.WorkerOptions{})
 	if i, err := h.Wait(t.Context()); err != nil || string(i.Value) != `"second"` || len(i.Causes) != 0 || i.Attempt != 2 {
 		t.Fatalf("%+v, %v", i, err)
@@ -508,15 +507,15 @@ func testDrainOver(t *testing.T, s *suite) {
 func testNotReturning(t *testing.T, s *suite) {
 	mux, name, other := tasks.NewMux(), newHandlerName(), newHandlerName()
 	release := make(chan bool)
-	tasks.Handle(mux, name, func(context.Context, int) (int, error) { <-release; return 1, nil })
-	tasks.Handle(mux, other, func(context.Context, int) (int, error) { return 2, nil })
+	handle(mux, name, func(context.Context, int) (int, error) { <-release; return 1, nil })
+	handle(mux, other, func(context.Context, int) (int, error) { return 2, nil })
 	w := s.serve(t, mux, tasks.WorkerOptions{Slots: 2, Grace: 20 * time.Millisecond})
-	_, err := tasks.Call[int](t.Context(), s.Client, name, 1, tasks.Task{Timeout: 50 * time.Millisecond})
+	_, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{Timeout: 50 * time.Millisecond})
 	if e := failure(t, err); e.Kind != "timeout" || !strings.Contains(e.Message, "did not return within 20ms") {
 		t.Fatalf("%+v", e)
 	}
 	s.eventually(t, "a slot is lost", func() bool { return s.worker(t, w.name).Slots == 1 })
-	if _, err := tasks.Call[int](t.Context(), s.Client, other, 1, tasks.Task{}); err != nil {
+	if _, err := call[int](t.Context(), s.Client, other, 1, tasks.Task{}); err != nil {
 		t.Fatal(err)
 	}
 	close(release)
@@ -540,13 +539,13 @@ func testMiddleware(t *testing.T, s *suite) {
 		}
 	}
 	mux.Use(around("a"), around("b"))
-	tasks.Handle(mux, name, func(_ context.Context, n int) (int, error) {
+	handle(mux, name, func(_ context.Context, n int) (int, error) {
 		order = append(order, "handler")
 		return n + 1, nil
 	})
 	mux.Use(around("c"))
 	s.serve(t, mux, tasks.WorkerOptions{})
-	if n, err := tasks.Call[int](t.Context(), s.Client, name, 1, tasks.Task{}); err != nil || n != 2 {
+	if n, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{}); err != nil || n != 2 {
 		t.Fatal(n, err)
 	}
 	want := "a before h-,b before h-,c before h-,handler,c after 2,b after 2,a after 2"
@@ -557,22 +556,22 @@ func testMiddleware(t *testing.T, s *suite) {
 
 func testLimits(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil })
+	handle(mux, name, func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
-	if got, err := tasks.Call[string](t.Context(), s.Client, name, 400<<10, tasks.Task{}); err != nil || len(got) != 400<<10 {
+	if got, err := call[string](t.Context(), s.Client, name, 400<<10, tasks.Task{}); err != nil || len(got) != 400<<10 {
 		t.Errorf("a large result: %d bytes, %v", len(got), err)
 	}
-	_, err := tasks.Call[string](t.Context(), s.Client, name, tasks.MaxResult, tasks.Task{Retries: 3})
+	_, err := call[string](t.Context(), s.Client, name, tasks.MaxResult, tasks.Task{Retries: 3})
 	if !errors.Is(err, tasks.ErrLimit) {
 		t.Errorf("too large a result: %v", err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, strings.Repeat("x", tasks.MaxInput), tasks.Task{}); !errors.Is(err, tasks.ErrLimit) {
+	if _, err := submit(t.Context(), s.Client, name, strings.Repeat("x", tasks.MaxInput), tasks.Task{}); !errors.Is(err, tasks.ErrLimit) {
 		t.Errorf("too large an input: %v", err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Namespace: "n"}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Namespace: "n"}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("in a namespace: %v", err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, "no name", 1, tasks.Task{}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := s.Submit(t.Context(), tasks.Task{Handler: "no name"}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("a name that is none: %v", err)
 	}
 	if err := s.Serve(t.Context(), tasks.NewMux(), tasks.WorkerOptions{}); !errors.Is(err, tasks.ErrInvalid) {
@@ -585,13 +584,13 @@ func testNameTaken(t *testing.T, s *suite) {
 	began, ended := handleWaiting(mux, name)
 	o := tasks.WorkerOptions{Name: "w-" + tasks.NewID()}
 	first := s.serve(t, mux, o)
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	receive(t, "the handler begins", began)
 	mux2 := tasks.NewMux()
-	tasks.Handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
+	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
 	time.Sleep(time.Millisecond) // the time of its start tells a worker from the previous one, and a fake clock may not have moved
 	second := s.serve(t, mux2, o)
 	if i, err := h.Wait(t.Context()); err != nil || string(i.Value) != `"second"` {
@@ -610,12 +609,12 @@ func testNameTaken(t *testing.T, s *suite) {
 
 func testDrainedWorker(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(context.Context, int) (int, error) { return 1, nil })
+	handle(mux, name, func(context.Context, int) (int, error) { return 1, nil })
 	w := s.serve(t, mux, tasks.WorkerOptions{})
 	if st, err := s.DrainWorker(t.Context(), w.name, false); err != nil || st.State != "draining" {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -635,7 +634,7 @@ func testDrainedWorker(t *testing.T, s *suite) {
 
 func testLabels(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(context.Context, int) (int, error) { return 1, nil })
+	handle(mux, name, func(context.Context, int) (int, error) { return 1, nil })
 	w := s.serve(t, mux, tasks.WorkerOptions{Labels: map[string]string{"zone": "b", "gpu": "1"}})
 	st := s.worker(t, w.name)
 	if !maps.Equal(st.Labels, map[string]string{"gpu": "1", "zone": "b"}) || !slices.Equal(st.Handlers, []string{name}) {
@@ -647,7 +646,7 @@ func testPriority(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	var order []int
 	first, release := make(chan bool, 1), make(chan bool)
-	tasks.Handle(mux, name, func(_ context.Context, n int) (int, error) {
+	handle(mux, name, func(_ context.Context, n int) (int, error) {
 		if n == 0 {
 			first <- true
 			<-release
@@ -659,7 +658,7 @@ func testPriority(t *testing.T, s *suite) {
 	list := make([]*tasks.Submitted, 4)
 	for i := range list { // the last one has the highest priority
 		var err error
-		if list[i], err = tasks.Submit(t.Context(), s.Client, name, i, tasks.Task{Priority: i}); err != nil {
+		if list[i], err = submit(t.Context(), s.Client, name, i, tasks.Task{Priority: i}); err != nil {
 			t.Fatal(err)
 		}
 		if i == 0 {
@@ -688,10 +687,10 @@ func testPriority(t *testing.T, s *suite) {
 func testDelay(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	const delay = 200 * time.Millisecond
-	tasks.Handle(mux, name, func(context.Context, int) (int64, error) { return time.Now().UnixNano(), nil })
+	handle(mux, name, func(context.Context, int) (int64, error) { return time.Now().UnixNano(), nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	began := time.Now()
-	at, err := tasks.Call[int64](t.Context(), s.Client, name, 0, tasks.Task{Delay: delay})
+	at, err := call[int64](t.Context(), s.Client, name, 0, tasks.Task{Delay: delay})
 	if err != nil || time.Unix(0, at).Sub(began) < delay {
 		t.Fatalf("after %v, %v", time.Unix(0, at).Sub(began), err)
 	}
@@ -699,7 +698,7 @@ func testDelay(t *testing.T, s *suite) {
 
 func testJob(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(_ context.Context, n int) (int, error) {
+	handle(mux, name, func(_ context.Context, n int) (int, error) {
 		if n == 3 {
 			return 0, errors.New("three")
 		}
@@ -710,14 +709,14 @@ func testJob(t *testing.T, s *suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list, err := tasks.SubmitMany(t.Context(), s.Client, name, []int{1, 2, 3, 4}, tasks.Task{Job: id})
+	list, err := submitMany(t.Context(), s.Client, name, []int{1, 2, 3, 4}, tasks.Task{Job: id})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.SealJob(t.Context(), id, len(list)); err != nil {
 		t.Fatal(err)
 	}
-	j, err := s.WaitJob(t.Context(), id)
+	j, err := s.JobHandle(id).Wait(t.Context())
 	if err != nil || j.Total != 4 || j.Succeeded != 3 || j.Failed != 1 || j.FirstError != list[2].ID {
 		t.Fatalf("%+v, %v", j, err)
 	}

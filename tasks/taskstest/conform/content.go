@@ -63,27 +63,21 @@ func testContent(t *testing.T, s *suite) {
 	}
 }
 
-// sameWorkLevel is the feature level from which this rule also holds for tasks that tasks submit.
-const sameWorkLevel = 2
-
 // testChildContent submits an existing task from a task: first the same one, and then one with
 // another input.
 func testChildContent(t *testing.T, s *suite, existing tasks.Task) {
-	if st, err := s.Status(t.Context()); err != nil || st.Level < sameWorkLevel {
-		return
-	}
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, input json.RawMessage) (string, error) {
+	handle(mux, name, func(ctx context.Context, input json.RawMessage) (string, error) {
 		again := existing
 		again.Input = input
 		return tasks.FromContext(ctx).Submit(again)
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	same := json.RawMessage(` { "b": [1.50], "a": 1 } `)
-	if id, err := tasks.Call[string](t.Context(), s.Client, name, same, tasks.Task{}); err != nil || id != existing.ID {
+	if id, err := call[string](t.Context(), s.Client, name, same, tasks.Task{}); err != nil || id != existing.ID {
 		t.Errorf("a task submits the same work again: %q, %v", id, err)
 	}
-	_, err := tasks.Call[string](t.Context(), s.Client, name, json.RawMessage("2"), tasks.Task{})
+	_, err := call[string](t.Context(), s.Client, name, json.RawMessage("2"), tasks.Task{})
 	if !errors.Is(err, tasks.ErrConflict) || !strings.Contains(err.Error(), existing.ID) {
 		t.Errorf("a task submits the same ID with another input: %v", err)
 	}

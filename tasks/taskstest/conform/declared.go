@@ -26,7 +26,6 @@ func testKeyOfOtherHandler(t *testing.T, s *suite) {
 	}
 
 	errs, async := map[string]error{}, make(chan error, 1)
-	_, errs["Call"] = tasks.Call[bill](ctx, s.Client, charge.Name(), 42, key)
 	_, errs["Handler.Call"] = charge.Call(ctx, s.Client, 42)
 	_, errs["Handler.Submit"] = charge.Submit(ctx, s.Client, 42)
 	_, errs["Handler.Result"] = charge.Result(ctx, s.Client, first.ID)
@@ -40,7 +39,7 @@ func testKeyOfOtherHandler(t *testing.T, s *suite) {
 			t.Errorf("%s: %v", call, err)
 		}
 	}
-	if h, err := tasks.Submit(ctx, s.Client, charge.Name(), 42, key); err != nil || !h.Duplicate || h.ID != first.ID {
+	if h, err := s.Submit(ctx, charge.Task(42)); err != nil || !h.Duplicate || h.ID != first.ID {
 		t.Errorf("Submit: %+v, %v", h, err)
 	}
 }

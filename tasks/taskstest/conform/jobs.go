@@ -14,7 +14,7 @@ import (
 // handleUntilMended registers a handler that fails until the test sets mended.
 func handleUntilMended(mux *tasks.Mux, name string) (mended *atomic.Bool) {
 	mended = &atomic.Bool{}
-	tasks.Handle(mux, name, func(_ context.Context, in string) (string, error) {
+	handle(mux, name, func(_ context.Context, in string) (string, error) {
 		if !mended.Load() {
 			return "", tasks.DoNotRetry(errors.New("broken"))
 		}
@@ -31,18 +31,18 @@ func testRetryJob(t *testing.T, s *suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list, err := tasks.SubmitMany(t.Context(), s.Client, name, []string{"a", "b"}, tasks.Task{Job: id})
+	list, err := submitMany(t.Context(), s.Client, name, []string{"a", "b"}, tasks.Task{Job: id})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.SealJob(t.Context(), id, len(list)); err != nil {
 		t.Fatal(err)
 	}
-	if j, err := s.WaitJob(t.Context(), id); err != nil || j.State != "failed" || j.Failed != 2 {
+	if j, err := s.JobHandle(id).Wait(t.Context()); err != nil || j.State != "failed" || j.Failed != 2 {
 		t.Fatalf("%+v, %v", j, err)
 	}
 	var failed []string
-	for f, err := range s.Failures(t.Context(), id) {
+	for f, err := range s.JobHandle(id).Failures(t.Context()) {
 		if err != nil || f.Err.Message != "broken" {
 			t.Fatalf("%v, %v", f, err)
 		}
@@ -53,10 +53,10 @@ func testRetryJob(t *testing.T, s *suite) {
 		t.Errorf("what failed had the inputs %v", failed)
 	}
 	mended.Store(true)
-	if _, err := s.RetryJob(t.Context(), id); err != nil {
+	if _, err := s.JobHandle(id).Retry(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if j, err := s.WaitJob(t.Context(), id); err != nil || j.State != "succeeded" || j.Retries != 1 {
+	if j, err := s.JobHandle(id).Wait(t.Context()); err != nil || j.State != "succeeded" || j.Retries != 1 {
 		t.Errorf("%+v, %v", j, err)
 	}
 	jobs, err := s.Jobs(t.Context(), tasks.JobFilter{State: "succeeded", Limit: 1000})
@@ -79,7 +79,7 @@ func testRemoveJob(t *testing.T, s *suite) {
 	}
 	inspect("input", 0)
 	large := strings.Repeat("x", 10_000)
-	list, err := tasks.SubmitMany(ctx, s.Client, name, []string{large, large}, tasks.Task{Job: id})
+	list, err := submitMany(ctx, s.Client, name, []string{large, large}, tasks.Task{Job: id})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func testRemoveJob(t *testing.T, s *suite) {
 	if err := s.RemoveJob(ctx, id); !errors.Is(err, tasks.ErrConflict) {
 		t.Fatalf("the removal of an open job: %v", err)
 	}
-	if _, err := s.CancelJob(ctx, id); err != nil {
+	if _, err := s.JobHandle(id).Cancel(ctx); err != nil {
 		t.Fatal(err)
 	}
 	inspect("", 20_000)

@@ -45,7 +45,7 @@ func sameIDs(a, b []string) bool {
 func testParked(t *testing.T, s *suite) {
 	mux, name, q := tasks.NewMux(), newHandlerName(), newQueueName()
 	var mended atomic.Bool
-	tasks.Handle(mux, name, func(_ context.Context, in string) (string, error) {
+	handle(mux, name, func(_ context.Context, in string) (string, error) {
 		if !mended.Load() {
 			return "", errors.New("not yet")
 		}
@@ -112,7 +112,7 @@ func testCancelAll(t *testing.T, s *suite) {
 		if i == 2 {
 			task.After = []string{list[0].ID}
 		}
-		h, err := tasks.Submit(t.Context(), s.Client, name, 1, task)
+		h, err := submit(t.Context(), s.Client, name, 1, task)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,14 +193,14 @@ func testFilter(t *testing.T, s *suite) {
 // testLabelled checks that a task waits for a worker with the required labels.
 func testLabelled(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(context.Context, string) (string, error) { return "plain", nil })
+	handle(mux, name, func(context.Context, string) (string, error) { return "plain", nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	h := s.submit(t, name, "", tasks.Task{Labels: map[string]string{"sort": name}})
 	if i, err := h.Get(t.Context()); err != nil || i.State != tasks.Queued || !strings.Contains(i.Waiting, "sort="+name) {
 		t.Errorf("%+v, %v", i, err)
 	}
 	mux2 := tasks.NewMux()
-	tasks.Handle(mux2, name, func(context.Context, string) (string, error) { return "labelled", nil })
+	handle(mux2, name, func(context.Context, string) (string, error) { return "labelled", nil })
 	s.serve(t, mux2, tasks.WorkerOptions{Labels: map[string]string{"sort": name}})
 	if got, err := tasks.Result[string](t.Context(), s.Client, h.ID); err != nil || got != "labelled" {
 		t.Errorf("%q, %v", got, err)
@@ -211,7 +211,7 @@ func testLabelled(t *testing.T, s *suite) {
 func testUniqueWhile(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, release := make(chan bool, 1), make(chan bool)
-	tasks.Handle(mux, name, func(_ context.Context, in string) (string, error) {
+	handle(mux, name, func(_ context.Context, in string) (string, error) {
 		if in == "hold" {
 			began <- true
 			<-release
@@ -245,7 +245,7 @@ func testUniqueWhile(t *testing.T, s *suite) {
 		t.Error(err)
 	}
 	_ = first
-	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{Unique: tasks.Unique{While: tasks.WhileQueued}}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := submit(t.Context(), s.Client, name, "", tasks.Task{Unique: tasks.Unique{While: tasks.WhileQueued}}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("without a key: %v", err)
 	}
 }
@@ -263,7 +263,7 @@ func testChildren(t *testing.T, s *suite) {
 		}
 		return id
 	}
-	tasks.Handle(mux, name, func(ctx context.Context, in string) ([]string, error) {
+	handle(mux, name, func(ctx context.Context, in string) ([]string, error) {
 		switch in {
 		case "refused":
 			submit(ctx, tasks.Task{})
@@ -282,7 +282,7 @@ func testChildren(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	id := "parent-" + name
-	got, err := tasks.Call[[]string](t.Context(), s.Client, name, "", tasks.Task{ID: id, Retries: 1, Backoff: -1})
+	got, err := call[[]string](t.Context(), s.Client, name, "", tasks.Task{ID: id, Retries: 1, Backoff: -1})
 	if err != nil || !slices.Equal(got, []string{id + "/1", id + "/2"}) {
 		t.Fatalf("%q, %v", got, err)
 	}
@@ -297,11 +297,11 @@ func testChildren(t *testing.T, s *suite) {
 	if list, err := s.List(t.Context(), tasks.Filter{Queue: q}); err != nil || len(list) != 2 {
 		t.Errorf("%d tasks, %v", len(list), err)
 	}
-	_, err = tasks.Call[[]string](t.Context(), s.Client, name, "refused", tasks.Task{ID: "refused-" + name, Retries: 2})
+	_, err = call[[]string](t.Context(), s.Client, name, "refused", tasks.Task{ID: "refused-" + name, Retries: 2})
 	if e := failure(t, err); e.Kind != "not-found" || !strings.Contains(e.Message, "submission 2, task refused-"+name+"/2: there is no task nobody-"+name) {
 		t.Errorf("%+v", e)
 	}
-	_, err = tasks.Call[[]string](t.Context(), s.Client, name, "wrong", tasks.Task{})
+	_, err = call[[]string](t.Context(), s.Client, name, "wrong", tasks.Task{})
 	if e := failure(t, err); e.Kind != "invalid" || !strings.Contains(e.Message, "Retries") {
 		t.Errorf("%+v", e)
 	}

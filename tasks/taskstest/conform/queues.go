@@ -22,7 +22,7 @@ func (s *suite) setQueue(t *testing.T, name string, c tasks.QueueChange) {
 
 func (s *suite) submit(t *testing.T, handler string, in string, task tasks.Task) *tasks.Submitted {
 	t.Helper()
-	h, err := tasks.Submit(t.Context(), s.Client, handler, in, task)
+	h, err := submit(t.Context(), s.Client, handler, in, task)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func (c *counting) run(ctx context.Context, _ string) (int, error) {
 func testConcurrency(t *testing.T, s *suite) {
 	mux, name, q := tasks.NewMux(), newHandlerName(), newQueueName()
 	c := counting{least: 2}
-	tasks.Handle(mux, name, c.run)
+	handle(mux, name, c.run)
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 8})
 	s.setQueue(t, q, tasks.QueueChange{Concurrency: new(2)})
 	var list []*tasks.Submitted
@@ -76,7 +76,7 @@ func testConcurrency(t *testing.T, s *suite) {
 func testKeys(t *testing.T, s *suite) {
 	mux, name, q := tasks.NewMux(), newHandlerName(), newQueueName()
 	began, release := make(chan string, 4), make(chan bool)
-	tasks.Handle(mux, name, func(_ context.Context, key string) (int, error) {
+	handle(mux, name, func(_ context.Context, key string) (int, error) {
 		began <- key
 		<-release
 		return 0, nil
@@ -110,7 +110,7 @@ func testKeys(t *testing.T, s *suite) {
 
 func testRate(t *testing.T, s *suite) {
 	mux, name, q := tasks.NewMux(), newHandlerName(), newQueueName()
-	tasks.Handle(mux, name, func(context.Context, string) (int, error) { return 0, nil })
+	handle(mux, name, func(context.Context, string) (int, error) { return 0, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 8})
 	s.setQueue(t, q, tasks.QueueChange{Rate: &tasks.Rate{Count: 20, Per: time.Second}})
 	list := make([]*tasks.Submitted, 6)
@@ -135,7 +135,7 @@ func testRate(t *testing.T, s *suite) {
 
 func testPause(t *testing.T, s *suite) {
 	mux, name, q := tasks.NewMux(), newHandlerName(), newQueueName()
-	tasks.Handle(mux, name, func(context.Context, string) (int, error) { return 0, nil })
+	handle(mux, name, func(context.Context, string) (int, error) { return 0, nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	if err := s.PauseQueue(t.Context(), q); err != nil {
 		t.Fatal(err)
@@ -167,7 +167,7 @@ func testPause(t *testing.T, s *suite) {
 func testUnique(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, release := make(chan bool, 1), make(chan bool)
-	tasks.Handle(mux, name, func(_ context.Context, in string) (string, error) {
+	handle(mux, name, func(_ context.Context, in string) (string, error) {
 		if in == "first" {
 			began <- true
 			<-release
@@ -194,8 +194,9 @@ func testUnique(t *testing.T, s *suite) {
 	}
 	close(release)
 	// Call returns the result of the task that holds the key.
-	if out, err := tasks.Call[string](t.Context(), s.Client, name, "third", tasks.Task{Unique: only}); err != nil || out != "first" && out != "third" {
-		t.Errorf("%q, %v", out, err)
+	handler := tasks.Declare[string, string](name, tasks.Task{Unique: only})
+	if info, err := s.Run(t.Context(), handler.Task("third")); err != nil || string(info.Value) != `"first"` && string(info.Value) != `"third"` {
+		t.Errorf("%+v, %v", info, err)
 	}
 	if _, err := first.Wait(t.Context()); err != nil {
 		t.Fatal(err)

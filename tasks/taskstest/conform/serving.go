@@ -14,13 +14,13 @@ import (
 // testStates watches a task that waits for a worker, fails once and succeeds.
 func testStates(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (int, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (int, error) {
 		if tasks.FromContext(ctx).Number == 1 {
 			return 0, errors.New("try again")
 		}
 		return 1, nil
 	})
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 1, Backoff: 300 * time.Millisecond})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 1, Backoff: 300 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func testStates(t *testing.T, s *suite) {
 func testClosedClient(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	begun := make(chan string, 2)
-	tasks.Handle(mux, name, func(ctx context.Context, _ int) (int, error) {
+	handle(mux, name, func(ctx context.Context, _ int) (int, error) {
 		begun <- tasks.FromContext(ctx).Task
 		if len(begun) == 1 {
 			<-ctx.Done()
@@ -60,7 +60,7 @@ func testClosedClient(t *testing.T, s *suite) {
 	c := s.dial(t)
 	served := make(chan error, 1)
 	go func() { served <- c.Serve(context.Background(), mux, tasks.WorkerOptions{}) }()
-	h, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func testInvalidText(t *testing.T, s *suite) {
 	}
 	begun, release := make(chan struct{}), make(chan struct{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "beside", func(ctx context.Context, _ int) (int, error) {
+	handle(mux, "beside", func(ctx context.Context, _ int) (int, error) {
 		close(begun)
 		select {
 		case <-release:
@@ -41,18 +41,18 @@ func testInvalidText(t *testing.T, s *suite) {
 		}
 		return 1, ctx.Err()
 	})
-	tasks.Handle(mux, "submits", func(ctx context.Context, option string) (string, error) {
+	handle(mux, "submits", func(ctx context.Context, option string) (string, error) {
 		task := texts[option]
 		task.Handler, task.Input = "submits", one
 		_, err := tasks.FromContext(ctx).Submit(task)
 		return strings.ToValidUTF8(fmt.Sprint(err), "?"), nil // the error can begin with the ID
 	})
-	tasks.Handle(mux, "returns", func(context.Context, int) (string, error) { return latin1, nil })
+	handle(mux, "returns", func(context.Context, int) (string, error) { return latin1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 4})
-	if got, err := tasks.Call[string](t.Context(), s.Client, "returns", 1, tasks.Task{}); !strings.Contains(fmt.Sprint(err), `M\xfcller`) {
+	if got, err := call[string](t.Context(), s.Client, "returns", 1, tasks.Task{}); !strings.Contains(fmt.Sprint(err), `M\xfcller`) {
 		t.Errorf("a result: %q, %v", got, err)
 	}
-	beside, err := tasks.Submit(t.Context(), s.Client, "beside", 1, tasks.Task{Retries: 5})
+	beside, err := submit(t.Context(), s.Client, "beside", 1, tasks.Task{Retries: 5})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func testInvalidText(t *testing.T, s *suite) {
 		if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), `M\xfcller`) {
 			t.Errorf("a client's %s: %v", option, err)
 		}
-		got, err := tasks.Call[string](t.Context(), s.Client, "submits", option, tasks.Task{})
+		got, err := call[string](t.Context(), s.Client, "submits", option, tasks.Task{})
 		if err != nil || !strings.Contains(got, tasks.ErrInvalid.Error()) || !strings.Contains(got, `M\xfcller`) {
 			t.Errorf("a handler's %s: %s, %v", option, got, err)
 		}
@@ -98,7 +98,7 @@ func testInvalidText(t *testing.T, s *suite) {
 // cuts long texts between characters.
 func testAnyBytes(t *testing.T, s *suite) {
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "fails", func(ctx context.Context, how string) (int, error) {
+	handle(mux, "fails", func(ctx context.Context, how string) (int, error) {
 		a := tasks.FromContext(ctx)
 		fmt.Fprint(a, latin1)
 		a.Progress(1, 2, latin1+strings.Repeat("ü", 200))
@@ -112,7 +112,7 @@ func testAnyBytes(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	for _, how := range []string{"error", "panic", "long"} {
-		h, err := tasks.Submit(t.Context(), s.Client, "fails", how, tasks.Task{Retries: 1, Backoff: -1})
+		h, err := submit(t.Context(), s.Client, "fails", how, tasks.Task{Retries: 1, Backoff: -1})
 		if err != nil {
 			t.Fatal(err)
 		}

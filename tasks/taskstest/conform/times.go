@@ -14,7 +14,7 @@ import (
 
 // handleEcho registers a handler that returns its input, or fails if that is "fail".
 func handleEcho(mux *tasks.Mux, name string) {
-	tasks.Handle(mux, name, func(_ context.Context, in string) (string, error) {
+	handle(mux, name, func(_ context.Context, in string) (string, error) {
 		if in == "fail" {
 			return "", tasks.DoNotRetry(errors.New("as asked for"))
 		}
@@ -26,7 +26,7 @@ func handleEcho(mux *tasks.Mux, name string) {
 func testBackoff(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	tries := make(chan time.Time, 10)
-	tasks.Handle(mux, name, func(ctx context.Context, _ string) (int, error) {
+	handle(mux, name, func(ctx context.Context, _ string) (int, error) {
 		tries <- time.Now()
 		return 0, fmt.Errorf("try %d", tasks.FromContext(ctx).Number)
 	})
@@ -63,7 +63,7 @@ func testDeadline(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
-	runs, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Within: 2 * time.Second, Retries: 3}) // it must begin in this time
+	runs, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Within: 2 * time.Second, Retries: 3}) // it must begin in this time
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,14 +78,14 @@ func testDeadline(t *testing.T, s *suite) {
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrLost) {
 		t.Errorf("the cause is %v", cause)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Within: time.Second, Deadline: time.Now()}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Within: time.Second, Deadline: time.Now()}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("both: %v", err)
 	}
 }
 
 func testRunAt(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	tasks.Handle(mux, name, func(context.Context, string) (int64, error) { return time.Now().UnixNano(), nil })
+	handle(mux, name, func(context.Context, string) (int64, error) { return time.Now().UnixNano(), nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	later := time.Now().Add(time.Hour)
 	waits := s.submit(t, name, "", tasks.Task{At: later})
@@ -101,10 +101,10 @@ func testRunAt(t *testing.T, s *suite) {
 	if err != nil || time.Unix(0, ran).Before(at) {
 		t.Errorf("it ran at %v and not at %v, %v", time.Unix(0, ran), at, err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{At: at, Delay: 1}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := submit(t.Context(), s.Client, name, "", tasks.Task{At: at, Delay: 1}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("both: %v", err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{At: at.AddDate(101, 0, 0)}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := submit(t.Context(), s.Client, name, "", tasks.Task{At: at.AddDate(101, 0, 0)}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("in 101 years: %v", err)
 	}
 }
@@ -116,7 +116,7 @@ func testAfter(t *testing.T, s *suite) {
 	handleEcho(mux, name)
 	hold := newHandlerName()
 	release := make(chan bool)
-	tasks.Handle(mux, hold, func(context.Context, string) (int, error) { <-release; return 1, nil })
+	handle(mux, hold, func(context.Context, string) (int, error) { <-release; return 1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 4})
 	first, bad := s.submit(t, hold, "", tasks.Task{}), s.submit(t, name, "fail", tasks.Task{})
 	if _, err := bad.Wait(t.Context()); err == nil {
@@ -148,7 +148,7 @@ func testAfter(t *testing.T, s *suite) {
 	for want, task := range map[error]tasks.Task{
 		tasks.ErrNotFound: {After: []string{"nobody-" + tasks.NewID()}}, tasks.ErrInvalid: {ID: "self-" + name, After: []string{"self-" + name}},
 	} {
-		if _, err := tasks.Submit(t.Context(), s.Client, name, "", task); !errors.Is(err, want) {
+		if _, err := submit(t.Context(), s.Client, name, "", task); !errors.Is(err, want) {
 			t.Errorf("after %q: %v, want %v", task.After, err, want)
 		}
 	}
@@ -171,7 +171,7 @@ func testKeep(t *testing.T, s *suite) {
 	if i, err := long.Wait(t.Context()); err != nil || i.Keep != time.Hour {
 		t.Errorf("%+v, %v", i, err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{Keep: time.Millisecond}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := submit(t.Context(), s.Client, name, "", tasks.Task{Keep: time.Millisecond}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("too short: %v", err)
 	}
 }

@@ -2,14 +2,12 @@ package access
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/view"
 	"farm/internal/credential"
 	"farm/tasks"
 )
@@ -17,7 +15,7 @@ import (
 func (a *actions) secureCommand() *cli.Command {
 	return &cli.Command{
 		Name: "secure", Usage: "secure an open farm while it runs", UsageText: "farm secure [--mixed] [flags]",
-		Description: "All nodes must run farm 0.2 or later. They change to TLS without a restart, and keep their command lines. " +
+		Description: "The nodes change to TLS without a restart, and keep their command lines. " +
 			"The command prints the first token, which has the role admin, and logs you in with it. A secured farm cannot be opened again.\n\n" +
 			"Clients without a token lose their connections. To avoid that, use --mixed first, give a token to each client, and then " +
 			"run the command again without the flag.",
@@ -39,9 +37,6 @@ func (a *actions) runSecure(ctx context.Context, client *tasks.Client, mixed boo
 	case s.Security.Mode == tasks.ModeMixed && s.Security.Token == nil:
 		return fmt.Errorf(`%w: the farm already has tokens: log in first. If nobody has received the first token, run "farm secret recover" on the machine of a node`, tasks.ErrDenied)
 	case s.Security.Mode == tasks.ModeOpen:
-		if s.Level == 1 && len(s.HeldBackBy) > 0 {
-			return fmt.Errorf("%w: the farm cannot be secured until %s", tasks.ErrConflict, view.LevelWaits(s))
-		}
 		if client, err = a.createFirstToken(ctx, client); err != nil {
 			return err
 		}
@@ -61,9 +56,6 @@ func (a *actions) runSecure(ctx context.Context, client *tasks.Client, mixed boo
 // createFirstToken prints and stores the first token of an open farm, and returns a client with it.
 func (a *actions) createFirstToken(ctx context.Context, open *tasks.Client) (*tasks.Client, error) {
 	text, err := open.Secure(ctx)
-	if errors.Is(err, tasks.ErrInvalid) { // the leader does not know the call
-		return nil, fmt.Errorf("%w: the farm cannot be secured until all nodes are upgraded to release 0.2 or later", tasks.ErrConflict)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func (a *actions) countUnfinished(ctx context.Context, conn *connect.Connection,
 		return err
 	}
 	timers, err := countLive(ctx, conn, tasks.Filter{By: token, Source: source.Timer.String()})
-	if err != nil && !errors.Is(err, tasks.ErrInvalid) { // lower feature levels lack this filter
+	if err != nil {
 		return err
 	}
 	if timers > 0 {

@@ -35,7 +35,7 @@ func (a *actions) restoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "keep-tokens", Usage: "accept the tokens in the backup, even those that were revoked since"},
 			&cli.StringFlag{Name: "dir", Usage: "create a local farm in `FOLDER`", Value: connect.LocalDir},
 			&cli.StringFlag{Name: "interrupted", Usage: "treat tasks that were running in this `WAY`: queue them again, or fail them", Value: "queue"},
-			&cli.BoolFlag{Name: "paused", Usage: "begin with the whole farm paused; raises its feature level to 10"},
+			&cli.BoolFlag{Name: "paused", Usage: "begin with the whole farm paused"},
 			&cli.BoolFlag{Name: "unpause", Usage: "end that pause in the running farm, and read no backup"},
 			&cli.StringFlag{Name: "ns", Usage: "restore only the namespace `NS`, into a running farm"},
 			&cli.StringFlag{Name: "as", Usage: "give the restored namespace the name `NS`"},

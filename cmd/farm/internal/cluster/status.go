@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/text"
+	"farm/internal/work/feature"
 	"farm/internal/work/label"
 	"farm/internal/work/trouble"
 	"farm/tasks"
@@ -48,10 +49,10 @@ func (a *actions) statusCommand() *cli.Command {
 			var loops, finished []*tasks.Loop
 			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
 				s, err := conn.Status(ctx)
-				if err == nil {
-					loops, err = conn.Loops(ctx)
+				if err != nil || s.Level < feature.Floor { // such a farm answers no other call
+					return s, err
 				}
-				if err == nil {
+				if loops, err = conn.Loops(ctx); err == nil {
 					finished, err = conn.FinishedLoops(ctx)
 				}
 				return s, err
@@ -135,6 +136,9 @@ func (a *actions) showStatus(s *tasks.Status) {
 		fmt.Fprintf(a.io.Out, "limits shorten the retention of %s: succeeded tasks stay for %s, results of jobs for %s, failed tasks for %s\n",
 			trouble.Stay(r.Usual), trouble.Stay(r.Tasks), trouble.Stay(r.Jobs), trouble.Stay(r.Failed))
 	}
+	if s.Level < feature.Floor {
+		fmt.Fprintf(a.io.Out, "this version of farm needs level %d for all other work: upgrade the nodes, or use the farm command of their release\n", feature.Floor)
+	}
 	if len(s.HeldBackBy) > 0 {
 		fmt.Fprintf(a.io.Out, "a higher level waits until %s\n", view.LevelWaits(s))
 	}
@@ -147,7 +151,7 @@ func (a *actions) showStatus(s *tasks.Status) {
 		columns = append(columns, "ALLOWS")
 	}
 	workers := a.io.Table(columns...)
-	shown, omitted := statusWorkers(s.Workers, a.io.OutTerm)
+	shown, omitted := statusWorkers(s.Workers)
 	for _, w := range shown {
 		workers.Row([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers), allows(w)}[:len(columns)]...)
 	}

@@ -128,24 +128,18 @@ func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
 // maxStatusWorkers is the largest number of workers that "farm status" prints as text, not counting the nodes.
 const maxStatusWorkers = 20
 
-// maxScriptWorkers is the number of workers up to which a script gets all that have handlers. Scripts for
-// earlier releases, which had at most so many, may look for one of them.
-const maxScriptWorkers = 1000
-
 // statusWorkers returns the workers that "farm status" prints, and the number of the others. It prefers
 // those that are not ready.
-func statusWorkers(all []tasks.WorkerStatus, terminal bool) (shown []tasks.WorkerStatus, omitted int) {
-	allHandlers := !terminal && len(all) <= maxScriptWorkers
-	always := func(w tasks.WorkerStatus) bool { return w.Node != "" || len(w.Handlers) > 0 && allHandlers }
+func statusWorkers(all []tasks.WorkerStatus) (shown []tasks.WorkerStatus, omitted int) {
 	chosen := map[string]bool{}
 	for _, ready := range []bool{false, true} {
 		for _, w := range all {
-			if len(chosen) < maxStatusWorkers && !always(w) && ready == (w.State == "ready") {
+			if len(chosen) < maxStatusWorkers && w.Node == "" && ready == (w.State == "ready") {
 				chosen[w.ID] = true
 			}
 		}
 	}
-	shown = slices.DeleteFunc(slices.Clone(all), func(w tasks.WorkerStatus) bool { return !always(w) && !chosen[w.ID] })
+	shown = slices.DeleteFunc(slices.Clone(all), func(w tasks.WorkerStatus) bool { return w.Node == "" && !chosen[w.ID] })
 	return shown, len(all) - len(shown)
 }
 

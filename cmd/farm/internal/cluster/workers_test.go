@@ -15,23 +15,13 @@ func TestStatusOfManyWorkers(t *testing.T) {
 		all[i] = tasks.WorkerStatus{ID: fmt.Sprint(i), State: "ready", Slots: 2, Busy: 1}
 	}
 	all[300].State, all[400].State, all[500].Node, all[600].Handlers = "away", "draining", "n1", []string{"h"}
-	for _, c := range []struct {
-		workers  int
-		terminal bool
-		want     []string
-	}{
-		{maxScriptWorkers, true, []string{"17", "300", "400", "500"}},
-		{maxScriptWorkers, false, []string{"17", "300", "400", "500", "600"}},
-		{len(all), false, []string{"17", "300", "400", "500"}},
-	} {
-		shown, omitted := statusWorkers(all[:c.workers], c.terminal)
-		var last []string
-		for _, w := range shown[maxStatusWorkers-3:] {
-			last = append(last, w.ID)
-		}
-		if !slices.Equal(last, c.want) || omitted+len(shown) != c.workers {
-			t.Errorf("%+v: %d workers are omitted, and the list ends with %v", c, omitted, last)
-		}
+	shown, omitted := statusWorkers(all)
+	var last []string
+	for _, w := range shown[maxStatusWorkers-3:] {
+		last = append(last, w.ID)
+	}
+	if !slices.Equal(last, []string{"17", "300", "400", "500"}) || omitted+len(shown) != len(all) {
+		t.Errorf("%d workers are omitted, and the list ends with %v", omitted, last)
 	}
 	if got := workerSummary(all); got != "6000 workers: 5998 ready, 1 draining, 1 away; 5999 of 11998 slots are busy" {
 		t.Error(got)

@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
-	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/text"
-	"farm/internal/work/feature"
 	"farm/tasks"
 )
 
@@ -23,10 +20,6 @@ const (
 	maxNamedJobs = 5
 	// maxShownCommand is the number of bytes of their command lines that it shows.
 	maxShownCommand = 80
-	// levelWait is the time in which a farm with the data of an earlier release must reach the level for holding jobs.
-	levelWait = 15 * time.Second
-	// levelPause is the time between two tries.
-	levelPause = 50 * time.Millisecond
 )
 
 // unfinishedHere returns the unfinished jobs with --here, the newest of each state first.
@@ -70,24 +63,12 @@ func (f *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) e
 	return nil
 }
 
-// hold holds a job as soon as the farm has the level for that, unless the job is cancelled. It returns the new state of the job.
+// hold holds a job, unless it is cancelled. It returns the new state of the job.
 func hold(ctx context.Context, client *tasks.Client, j *tasks.Job) (*tasks.Job, error) {
 	if j.Attendance == tasks.Held {
 		return j, nil
 	}
-	for end := time.Now().Add(levelWait); ; {
-		changed, err := client.AttendJob(ctx, j.ID, tasks.Held)
-		if !errors.Is(err, tasks.ErrInvalid) {
-			return changed, err
-		}
-		if time.Now().After(end) {
-			return nil, cmdline.UsageErrorf(`the unfinished job %s would run again, because the farm stays below feature level %d: continue or cancel the job while "farm dev" runs`,
-				j.ID, feature.HeldJobs.Level())
-		}
-		if err := cmdline.Sleep(ctx, levelPause); err != nil {
-			return nil, err
-		}
-	}
+	return client.AttendJob(ctx, j.ID, tasks.Held)
 }
 
 // findHeld names the held jobs of a local farm that another command has started.

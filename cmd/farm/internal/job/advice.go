@@ -23,7 +23,6 @@ func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o 
 	a.tellKeptOptions(ctx, conn, o)
 	a.tellEarlierResults(ctx, conn, o)
 	a.warnOfOverwriting(ctx, conn, o)
-	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
 	_, setsPath := o.Env["PATH"]
 	hasOtherWorkers := !conn.StartedFarm() || o.hasFleet()
 	if len(o.Command) > 0 && !o.Here && !setsPath && hasOtherWorkers {

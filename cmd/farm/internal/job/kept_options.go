@@ -8,7 +8,6 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/tasks"
 )
 
@@ -25,7 +24,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	if err != nil {
 		return
 	}
-	remedy, raises := waysToRaise(ctx, conn, job)
+	remedy, raises := waysToRaise(job)
 	var limits []string // a retry can change these
 	fixed := fixedFlags(ctx, conn, first, o)
 	if first.Timeout != o.Timeout && (o.Timeout != 0 || o.Duration == 0) {
@@ -88,10 +87,9 @@ func resumes(job *tasks.Job) bool {
 }
 
 // waysToRaise reports whether a repeated command raises the timeout of a job. Otherwise remedy is another way, if there is one.
-func waysToRaise(ctx context.Context, conn *connect.Connection, job *tasks.Job) (remedy string, raises bool) {
-	status, err := conn.PeekStatus(ctx, false)
+func waysToRaise(job *tasks.Job) (remedy string, raises bool) {
 	switch {
-	case err != nil || !feature.RaisedLimits.In(uint64(status.Level)) || job.State == "succeeded":
+	case job.State == "succeeded":
 		return "", false
 	case resumes(job):
 		return "", true

@@ -17,7 +17,6 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/remote"
 	"farm/cmd/farm/internal/front/remote/slurm"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks"
@@ -124,21 +123,17 @@ func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connect
 	if !o.slurm.Used {
 		return nil
 	}
-	s, err := conn.Status(ctx)
-	if err != nil {
-		return err
-	}
-	if feature.OwnAllocations.In(uint64(s.Level)) { // otherwise "farm worker --slurm" could not serve a retry
-		mark := sha256.Sum256([]byte(cmp.Or(o.ID, rand.Text())))
-		o.Labels[remote.OptionsLabel] = label.ForJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
-	} else if o.ownAllocation { // other jobs could use its allocations
-		return cmdline.UsageErrorf("%s: --own-allocation needs feature level %d, but the farm has level %d: upgrade its nodes", o.verb, feature.OwnAllocations.Level(), s.Level)
-	}
+	mark := sha256.Sum256([]byte(cmp.Or(o.ID, rand.Text())))
+	o.Labels[remote.OptionsLabel] = label.ForJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
 	if o.ownAllocation {
 		o.useOwnAllocations()
 	}
 	if o.ID == "" {
 		return nil
+	}
+	s, err := conn.Status(ctx)
+	if err != nil {
+		return err
 	}
 	return o.continueInSlurm(ctx, conn, s)
 }

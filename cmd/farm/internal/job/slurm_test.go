@@ -31,7 +31,7 @@ func TestSharedWorkerIsNamedWhileTheJobRuns(t *testing.T) {
 	defer a.watchSharedWorkers(t.Context(), &connect.Connection{Client: farm.Client()}, o, 10*time.Millisecond)()
 
 	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "nothing", func(context.Context, int) error { return nil })
+	tasks.Declare[int, struct{}]("nothing", tasks.Task{}).Handle(mux, func(context.Context, int) (struct{}, error) { return struct{}{}, nil })
 	farm.Serve(mux, tasks.WorkerOptions{Name: "shared", Labels: map[string]string{remote.OptionsLabel: "a"}})
 	select {
 	case got := <-messages:

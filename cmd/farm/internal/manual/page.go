@@ -106,7 +106,7 @@ func (p Page) opening(examples []Example) (sections []Section) {
 	return append(sections, Section{"Usage", []Block{{Usage: strings.Split(cmp.Or(p.Command.UsageText, p.Name()), "\n")}}})
 }
 
-// verbSections returns a table for each group of verbs. It omits aliases, which are the names of earlier versions.
+// verbSections returns a table for each group of verbs. It omits aliases.
 func (p Page) verbSections() (sections []Section) {
 	var titles []string
 	items := map[string][]Item{}

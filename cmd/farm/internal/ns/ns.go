@@ -85,7 +85,7 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, selec
 	}
 	var deployments []*tasks.DeploymentInfo
 	if !asJSON {
-		deployments, _ = conn.Deployments(ctx) // an older farm refuses the call
+		deployments, _ = conn.Deployments(ctx) // they only add a line
 	}
 	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, name string) (func() error, error) {
 		n, err := conn.Namespace(name).Show(ctx)

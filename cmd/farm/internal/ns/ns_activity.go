@@ -32,7 +32,7 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 		return missing
 	}
 	activity, err := ns.Activity(ctx)
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		return err
 	}
 	out := a.io.Out
@@ -43,9 +43,6 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 		object := view.Namespace(n)
 		object.Activity = view.Activity(activity)
 		return a.io.PrintJSON(object)
-	case activity == nil:
-		deployments, _ := conn.Deployments(ctx) // an older farm refuses this call too
-		a.printNamespace(n, deploymentOf(deployments, name))
 	default:
 		var deployment *tasks.DeploymentInfo
 		if activity.Deployment != "" {
@@ -56,9 +53,7 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 			printSection(a.io.Out, "values", valueRows(ctx, ns, n.Variables))
 		}
 	}
-	if activity != nil {
-		a.printActivity(out, name, activity)
-	}
+	a.printActivity(out, name, activity)
 	return missing
 }
 

@@ -11,7 +11,7 @@ import (
 
 func (a *actions) delCommand() *cli.Command {
 	return &cli.Command{
-		Name: "remove", Aliases: []string{"del"}, Usage: "remove a variable or declaration of a namespace", UsageText: "farm remove [flags] NS KEY",
+		Name: "remove", Usage: "remove a variable or declaration of a namespace", UsageText: "farm remove [flags] NS KEY",
 		Description: "KEY is the name of the variable or declaration. " + connect.SelectionHelp,
 		Flags:       cmdline.ClientFlags(),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {

@@ -117,8 +117,7 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastParts map[st
 		return files > 0
 	}
 	someHaveFiles := slices.ContainsFunc(l.Namespaces, hasFiles)
-	// A leader of release 0.9 never reports KeepFiles.
-	if f.dir != "" && !someHaveFiles && !l.KeepFiles && hasJournals(ctx, f.conn) {
+	if f.dir != "" && !someHaveFiles && !l.KeepFiles {
 		f.io.Message("warning: there are no files for %s, because loop %s was started without --out-dir or --keep-files", f.dir, l.ID)
 		return nil
 	}

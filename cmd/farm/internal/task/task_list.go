@@ -102,7 +102,7 @@ func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connecti
 	examined := len(list)
 	if len(list) == limit {
 		older, n, err := olderTasks(ctx, conn, list, limit-len(rows))
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // an old leader cannot search
+		if err != nil {
 			return err
 		}
 		rows = append(rows, older...)

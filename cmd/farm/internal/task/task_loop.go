@@ -11,7 +11,6 @@ import (
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/resources"
-	"farm/internal/work/feature"
 	"farm/tasks"
 )
 
@@ -101,28 +100,19 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 			line("error", failure)
 		}
 		if l.State == tasks.Failed {
-			line("advice", adviceForFailedLoop(ctx, conn, l))
+			line("advice", adviceForFailedLoop(l))
 		}
 	})
 }
 
 // adviceForFailedLoop returns the commands that continue a failed loop. A repeated command always
-// works. "farm task retry" needs feature level 10 and the loop's own token, and keeps the code.
-func adviceForFailedLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) string {
+// works. "farm task retry" needs the loop's own token, and keeps the code.
+func adviceForFailedLoop(l *tasks.Loop) string {
 	repeat := "repeat the loop's command with --resume '{}' --id " + l.ID
 	if view.MustDropStoreEvery(l) {
 		return repeat + ", and without --store-every"
 	}
-	if !hasJournals(ctx, conn) {
-		return "correct the cause, and " + repeat
-	}
 	return fmt.Sprintf(`correct the cause, and use "farm task retry %s"; with other code or another token, %s`, l.ID, repeat)
-}
-
-// hasJournals reports whether the farm is known to have feature.LoopJournals. It only chooses messages.
-func hasJournals(ctx context.Context, conn *connect.Connection) bool {
-	status, err := conn.Status(ctx)
-	return err == nil && feature.LoopJournals.In(uint64(status.Level))
 }
 
 // waitForLoop waits until a loop has ended, failed or stopped. Ctrl-C ends only the waiting.

@@ -9,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/work/feature"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
 	"farm/tasks"
@@ -47,7 +46,6 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 			}
 			return nil, conn.Drop(ctx, id)
 		}})
-	cmd.Aliases = []string{"drop"}
 	return cmd
 }
 
@@ -63,7 +61,6 @@ func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection,
 		switch {
 		case err != nil:
 			yield("", err)
-		case !feature.Purge.In(uint64(status.Level)):
 		case status.Full == "":
 			a.io.Message("succeeded tasks without files stay, unless you add --force")
 		default:

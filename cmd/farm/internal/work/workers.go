@@ -8,23 +8,22 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks"
 )
 
-// Needs is the part of a task or job that decides which workers can run it.
+// Needs is the part of a task or deployment that decides which workers can run it.
 type Needs struct {
-	Of      string // "task" or "job", for messages
+	Of      string // "task" or "deployment", for messages
 	Kind    kinds.Name
-	Handler string
 	Program *tasks.Program
 	Labels  map[string]string
 	Grants  []string
 }
 
-// WarnOfWorkers tells the user at once if no present worker can run a task, or a job in a farm that does not say so itself.
+// WarnOfWorkers tells the user at once if no present worker can run a task or a deployment. The farm
+// itself explains why a job waits.
 func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.Connection, n Needs) {
 	if n.Kind == kinds.Cell {
 		return
@@ -32,11 +31,6 @@ func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.
 	// The submission itself reports a farm that does not answer, or that is too old.
 	s, err := conn.Status(ctx)
 	if err != nil {
-		return
-	}
-	level := uint64(max(s.Level, 1))
-	farmExplains := n.Of == "job" && feature.ExplainedJobs.In(level)
-	if level < kinds.Of(string(n.Kind), "").Level || farmExplains {
 		return
 	}
 	if text := n.lacking(s.Workers); text != "" {
@@ -74,15 +68,6 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	hasLabels := func(w tasks.WorkerStatus) bool {
 		own := label.Format(w.Labels)
 		return !slices.ContainsFunc(labels, func(l string) bool { return !slices.Contains(own, l) })
-	}
-	if n.Kind == kinds.Handler {
-		if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Handlers, n.Handler) }) {
-			return fmt.Sprintf("no worker has the handler %s, %s", n.Handler, waits)
-		}
-		if none(hasLabels) {
-			return fmt.Sprintf("no worker with the handler %s has the %s, %s", n.Handler, labelText, waits)
-		}
-		return ""
 	}
 	if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(n.Kind)) }) {
 		return fmt.Sprintf("no worker allows %s, %s; start one with --allow %[1]s", n.Kind.Plural(), waits)

@@ -18,9 +18,6 @@ func TestWarningsOfWorkers(t *testing.T) {
 		needs Needs
 		want  string
 	}{
-		{Needs{Kind: kinds.Handler, Handler: "resize"}, ""},
-		{Needs{Kind: kinds.Handler, Handler: "resise"}, "no worker has the handler resise"},
-		{Needs{Kind: kinds.Handler, Handler: "resize", Labels: map[string]string{"w": "2"}}, "with the handler resize has the label w=2"},
 		{Needs{Kind: kinds.Program, Labels: map[string]string{"w": "1"}}, "--allow programs --label w=1"},
 		{Needs{Kind: kinds.Program, Labels: map[string]string{"w": "2"}, Grants: []string{"network"}}, ""},
 		{Needs{Kind: kinds.Program, Labels: map[string]string{"w": "2"}, Grants: []string{"read:data"}}, "no worker with the label w=2 grants read:data"},

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
@@ -42,12 +41,6 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 func (m *Plan) askAboutCode(ctx context.Context) (*api.Findings, error) {
 	if known := m.Findings.Code.Load(); known != nil {
 		return known, nil
-	}
-	switch has, err := m.farm.Conn.Has(ctx, feature.CodeCheck); {
-	case err != nil:
-		return nil, err
-	case !has:
-		return finding.NotChecked(feature.CodeCheck.Refusal().Error()), nil
 	}
 	s := m.Spec
 	q := &api.CheckCode{Source: s.Source, Engine: s.Engine, FoldCall: s.FoldCall}

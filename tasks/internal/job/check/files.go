@@ -152,23 +152,3 @@ func (m *Plan) chooseAttributes(ctx context.Context) error {
 	}
 	return err
 }
-
-// choosePlain decides whether to upload a second copy of each bundle for old workers. They cannot
-// run jobs with Reuse, so these need none.
-func (m *Plan) choosePlain(ctx context.Context) (err error) {
-	hasFiles := m.Listed != nil || len(m.Attachments.Shared) > 0 || m.OutDir != ""
-	if !m.Attributes || m.Reuse || !hasFiles {
-		return nil
-	}
-	bytes := cargo.SizeOf(m.Attachments.Parcels)
-	if m.Listed != nil {
-		bytes += m.Listed.Bytes
-	}
-	o := &m.Options
-	demand := cargo.Demand{Kind: m.Kind, Labels: o.Labels, Grants: m.Grants, CPUs: o.CPUs, Memory: o.Memory, Resources: o.Resources}
-	m.Plain, err = m.farm.Cargo.AwaitsWorkers(ctx, demand, bytes)
-	if err != nil || !m.Plain {
-		return err
-	}
-	return m.Attachments.AddPlain(ctx)
-}

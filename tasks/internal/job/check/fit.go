@@ -12,11 +12,9 @@ import (
 
 	"farm/api"
 	"farm/internal/tables/records"
-	"farm/internal/work/feature"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
-	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
 )
@@ -38,14 +36,7 @@ func (m *Plan) prepareFit(ctx context.Context) error {
 		}
 		m.inputType, _ = records.DecodeType(answer.GetInputType()) // without a type, ReadInputs warns
 	}
-	if m.inputType == nil {
-		return nil
-	}
-	keepsOriginals, err := m.farm.Conn.Has(ctx, feature.ExactValues)
-	if !keepsOriginals {
-		m.inputType = nil
-	}
-	return err
+	return nil
 }
 
 // ReadInputs begins to read and to fit the inputs. The feed has the original ones.
@@ -65,8 +56,8 @@ func (m *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
 	for input, err := range m.Inputs {
 		if !warned && bytes.ContainsRune(input, '{') {
 			warned = true
-			m.warn(finding.Unchecked, "farm has neither converted nor checked the inputs, because it does not know the parameters of %s "+
-				"or has an older node; a key must have the name or the json tag of its field", m.Spec.Call)
+			m.warn(finding.Unchecked, "farm has neither converted nor checked the inputs, because it does not know the parameters of %s; "+
+				"a key must have the name or the json tag of its field", m.Spec.Call)
 		}
 		if !yield(input, err) {
 			return
@@ -142,24 +133,20 @@ func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bo
 }
 
 // FitCall fits the inputs of a single task to the function of its program, which can be nil. Workers do that for cells.
-func FitCall(ctx context.Context, farm *conn.Conn, p *cargo.Program, w *api.Work) error {
+func FitCall(ctx context.Context, p *cargo.Program, w *api.Work) {
 	var inputs []json.RawMessage
 	for _, input := range w.Inputs {
 		inputs = append(inputs, input)
 	}
 	if p == nil || w.IsMessage || !slices.ContainsFunc(inputs, records.MayNeedFit) {
-		return nil
+		return
 	}
 	t := p.InputType(ctx, w.Call)
 	if t == nil {
-		return nil
+		return
 	}
-	keepsOriginals, err := farm.Has(ctx, feature.ExactValues)
-	if keepsOriginals {
-		fitted, _ := records.FitAll(inputs, t)
-		setFitted(w, fitted)
-	}
-	return err
+	fitted, _ := records.FitAll(inputs, t)
+	setFitted(w, fitted)
 }
 
 // setFitted gives a task its fitted inputs. It reports false if the task has no space for the original inputs too.

@@ -15,7 +15,7 @@ import (
 // WithInputs checks the options, the code and all inputs of a map, and returns the warnings. It leaves the files to Map.
 func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) ([]*api.Finding, error) {
 	m := &Plan{Map: described, farm: farm}
-	if err := m.checkOptions(ctx); err != nil {
+	if err := m.checkOptions(); err != nil {
 		return nil, err
 	}
 	if err := m.checkRightToQueue(ctx); err != nil {

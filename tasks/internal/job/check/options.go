@@ -9,7 +9,6 @@ import (
 
 	"farm/api"
 	"farm/internal/command/here"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/tasks/internal/cargo"
@@ -76,11 +75,10 @@ func checkHere(s *describe.Map) error {
 	return nil
 }
 
-// checkOptions returns an error if the map is invalid, or if the farm cannot run it. An older leader would accept
-// a map of handlers, but fold none of its results.
-func (m *Plan) checkOptions(ctx context.Context) error {
+// checkOptions returns an error if the map is invalid.
+func (m *Plan) checkOptions() error {
 	if m.Detached && m.StopAfter > 0 {
-		if err := m.farm.CheckStopAfter(ctx, m.StopAfter); err != nil {
+		if err := record.CheckStopAfter(m.StopAfter); err != nil {
 			return err
 		}
 	}
@@ -90,31 +88,18 @@ func (m *Plan) checkOptions(ctx context.Context) error {
 	if err := m.checkReuse(); err != nil {
 		return err
 	}
-	if err := m.checkTasks(ctx); err != nil {
+	if err := m.checkTasks(); err != nil {
 		return err
 	}
 	if n := m.Concurrency; n != 0 && n != record.NoLimit {
-		if err := m.farm.CheckConcurrency(ctx, n); err != nil {
-			return err
-		}
-	}
-	if m.AsksToSpeculate() {
-		if err := m.farm.Conn.Require(ctx, feature.Speculation); err != nil {
-			return err
-		}
-	}
-	if err := m.askForRules(ctx); err != nil {
-		return err
-	}
-	if m.Kind.Name != kinds.Cell {
-		return m.farm.Conn.CheckKind(ctx, m.Kind)
+		return record.CheckConcurrency(n)
 	}
 	return nil
 }
 
-// checkTasks returns an error if the options of the map's tasks are invalid, or need a feature that the farm lacks. All
-// tasks have the same options, so a sample stands for them.
-func (m *Plan) checkTasks(ctx context.Context) error {
+// checkTasks returns an error if the options of the map's tasks are invalid. All tasks have the same
+// options, so a sample stands for them.
+func (m *Plan) checkTasks() error {
 	sample := describe.Batch{Inputs: []json.RawMessage{json.RawMessage("null")}}
 	if len(m.Command) > 0 {
 		sample.Command = []string{"true"}
@@ -123,11 +108,7 @@ func (m *Plan) checkTasks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := checkQueue(msg); err != nil {
-		return err
-	}
-	msg.Reuse = m.Reuse
-	return m.farm.Conn.CheckLevel(ctx, msg)
+	return checkQueue(msg)
 }
 
 // maxKeyBytes is scheduler.MaxKeyBytes.
@@ -152,16 +133,8 @@ const defaultQueue = "default"
 func (m *Plan) checkRightToQueue(ctx context.Context) error {
 	q := &api.ListQueues{Name: cmp.Or(m.Options.Queue, defaultQueue)}
 	_, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListQueues{ListQueues: q}}, false)
-	if errors.Is(err, conn.ErrInvalid) || errors.Is(err, conn.ErrNotFound) { // the node does not know the call or the queue
+	if errors.Is(err, conn.ErrNotFound) { // the farm does not know the queue
 		return nil
-	}
-	return err
-}
-
-// askForRules sets FarmHasRules, if that matters for the map.
-func (m *Plan) askForRules(ctx context.Context) (err error) {
-	if m.StopAfter > 0 || m.HasFold() {
-		m.FarmHasRules, err = m.farm.Conn.Has(ctx, feature.JobRules)
 	}
 	return err
 }

@@ -15,7 +15,6 @@ import (
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
 	"farm/internal/tables/records"
-	"farm/internal/work/feature"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
@@ -37,13 +36,11 @@ type Plan struct {
 	anyFitted     atomic.Bool   // fitted has had an entry
 	staysUnfitted atomic.Bool   // see MatchTask
 
-	FarmHasRules bool              // the farm stops jobs and begins folds; it is only asked for maps that need that
-	Source       string            // cell of the job, or of its fold
-	Template     *argv.Template    // of a command
-	Attachments  cargo.Attachments // of the job
-	Listed       *InputFiles       // nil without Map.InputFiles
-	Attributes   bool              // the files keep their modes and the order of their times
-	Plain        bool              // the bundles get plain twins
+	Source      string            // cell of the job, or of its fold
+	Template    *argv.Template    // of a command
+	Attachments cargo.Attachments // of the job
+	Listed      *InputFiles       // nil without Map.InputFiles
+	Attributes  bool              // the files keep their modes and the order of their times
 }
 
 // Map checks a map that is about to start.
@@ -61,13 +58,13 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	if err := m.checkSpace(ctx); err != nil {
 		return nil, err
 	}
-	return m, m.choosePlain(ctx)
+	return m, nil
 }
 
 // Description is like Map for a map that is only compared with its job. So it neither refuses the code nor asks for space.
 func Description(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
 	m := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
-	if err := m.checkOptions(ctx); err != nil {
+	if err := m.checkOptions(); err != nil {
 		return nil, err
 	}
 	if err := m.prepareFit(ctx); err != nil {
@@ -117,9 +114,6 @@ func (m *Plan) load(ctx context.Context) error {
 
 // loadHere is the end of load for a map with Here.
 func (m *Plan) loadHere(ctx context.Context) (err error) {
-	if err := m.farm.Conn.Require(ctx, feature.Here); err != nil {
-		return err
-	}
 	if m.Template, err = shell.Template(m.Command, m.Shell, m.Bash); err != nil {
 		return conn.Invalid(err)
 	}
@@ -158,7 +152,7 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 func (m *Plan) JobSpec(attached cargo.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(m.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
-	if m.HasFold() && m.FarmHasRules {
+	if m.HasFold() {
 		spec.FoldArgs = m.Args
 	}
 	return spec

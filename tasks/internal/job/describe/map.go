@@ -51,8 +51,8 @@ type Map struct {
 	Speculate   *bool
 
 	// BeginFold gives the variables of the fold their initial values, unless the job has begun before. source is the cell
-	// of the fold. If farmWaits is set, the job itself waits for that task. isNew reports that the job of a fold does not exist.
-	BeginFold func(ctx context.Context, source string, farmWaits bool) (isNew bool, err error)
+	// of the fold. The job itself waits for that task. isNew reports that the job of a fold does not exist.
+	BeginFold func(ctx context.Context, source string) (isNew bool, err error)
 
 	Detached   bool   // the client reads no results
 	KeepInputs bool   // each result comes with its input

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"
 )
 
@@ -18,9 +17,6 @@ const (
 
 // AttendJob sets the attendance of a job.
 func (f Farm) AttendJob(ctx context.Context, id, attendance string) (Job, error) {
-	if err := f.Conn.Require(ctx, feature.HeldJobs); err != nil { // an older node would take the call for a limit of 0
-		return Job{}, fmt.Errorf("attend job %s: %w", id, err)
-	}
 	if attendance == "" {
 		return Job{}, fmt.Errorf("attend job %s: %w: the attendance is empty", id, conn.ErrInvalid)
 	}

@@ -14,13 +14,12 @@ import (
 // it after the last result.
 
 // BehindGap returns the position of the first task that a map still has behind a missing one. It
-// returns 0 if there is no such task, or if the leader cannot search for it.
+// returns 0 if there is no such task, or if the token may not search for it.
 func (f Farm) BehindGap(ctx context.Context, job string, missing uint64) (uint64, error) {
 	for from := missing; ; {
 		q := &api.ListMapTasks{Job: job, First: from, SkipGap: true}
-		r, err := f.Conn.Inspect(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}})
-		isUnable := errors.Is(err, conn.ErrOlderFarm) || errors.Is(err, conn.ErrInvalid) || errors.Is(err, conn.ErrDenied)
-		if isUnable || errors.Is(err, conn.ErrNotFound) {
+		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, false)
+		if errors.Is(err, conn.ErrDenied) || errors.Is(err, conn.ErrNotFound) {
 			return 0, nil
 		}
 		if err != nil {

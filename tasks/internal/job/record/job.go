@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/base/text"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )
@@ -24,13 +22,10 @@ type Farm struct {
 // Job is the record of a job. Its pointer is nil only in the zero value.
 type Job struct{ *api.Job }
 
-// JobOf returns the record in an answer. Nodes of earlier releases do not send Incomplete, so JobOf adds that.
+// JobOf returns the record in an answer. The answer can be nil.
 func JobOf(j *api.Job) Job {
 	if j == nil {
 		j = &api.Job{}
-	}
-	if j.Incomplete == "" && j.State == "open" {
-		j.Incomplete = text.OpenJob(j.Id)
 	}
 	return Job{j}
 }
@@ -130,15 +125,6 @@ func (f Farm) ResumeJob(ctx context.Context, id string, o Retry) (Job, error) {
 
 // RetryJob retries the inputs of a job that have no result. With resume, a job that lacks the end of its input becomes open.
 func (f Farm) RetryJob(ctx context.Context, job Job, resume bool, o Retry) (Job, error) {
-	if job.State == "cancelled" {
-		known, err := f.Conn.Has(ctx, feature.Resuming)
-		if err == nil && !known {
-			err = Incomplete(text.JobNeedsLevel(job.Id))
-		}
-		if err != nil {
-			return Job{}, fmt.Errorf("retry job %s: %w", job.Id, err)
-		}
-	}
 	if err := Incomplete(job.Incomplete); err != nil && !resume {
 		return Job{}, fmt.Errorf("retry job %s: %w", job.Id, err)
 	}

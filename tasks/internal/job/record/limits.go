@@ -7,7 +7,6 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"
 )
 
@@ -16,7 +15,7 @@ const NoLimit = -1
 
 // LimitJob lets at most n tasks of a job run at the same time. 0 and NoLimit remove the limit.
 func (f Farm) LimitJob(ctx context.Context, id string, n int) (Job, error) {
-	if err := f.CheckConcurrency(ctx, n); err != nil {
+	if err := CheckConcurrency(n); err != nil {
 		return Job{}, fmt.Errorf("limit job %s: %w", id, err)
 	}
 	return f.CallJob(ctx, "limit", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: &api.LimitJob{Id: id, Concurrency: uint32(max(n, 0))}}})
@@ -24,7 +23,7 @@ func (f Farm) LimitJob(ctx context.Context, id string, n int) (Job, error) {
 
 // LimitFailures lets the farm stop a job after some failed inputs. 0 and NoLimit remove the limit.
 func (f Farm) LimitFailures(ctx context.Context, id string, stopAfter int) (Job, error) {
-	if err := f.CheckStopAfter(ctx, stopAfter); err != nil {
+	if err := CheckStopAfter(stopAfter); err != nil {
 		return Job{}, fmt.Errorf("limit job %s: %w", id, err)
 	}
 	q := &api.LimitJob{Id: id, StopAfter: new(uint32(max(stopAfter, 0)))}
@@ -32,13 +31,10 @@ func (f Farm) LimitFailures(ctx context.Context, id string, stopAfter int) (Job,
 }
 
 // RaiseRetriesIfLower is RaiseRetries for a map that continues a job. It does nothing if the first task already has n retries,
-// or if the farm or the token cannot raise them.
+// or if the token cannot raise them.
 func (f Farm) RaiseRetriesIfLower(ctx context.Context, id string, n int) error {
 	if n == 0 {
 		return nil
-	}
-	if has, err := f.Conn.SeemsToHave(ctx, feature.RaisedRetries); !has {
-		return err
 	}
 	first, err := f.TaskWithOptions(ctx, TaskID(id, 0))
 	if err == nil && int(first.GetOptions().GetRetries()) < n {
@@ -55,39 +51,28 @@ func (f Farm) RaiseRetries(ctx context.Context, id string, n int) (Job, error) {
 	if n < 0 || n > taskopts.MaxRetries {
 		return Job{}, fmt.Errorf("raise the retries of job %s: %w: use 0 to %d retries, not %d", id, conn.ErrInvalid, taskopts.MaxRetries, n)
 	}
-	if err := f.Conn.Require(ctx, feature.RaisedRetries); err != nil {
-		return Job{}, fmt.Errorf("raise the retries of job %s: %w", id, err)
-	}
 	q := &api.LimitJob{Id: id, LeastRetries: new(uint32(n))}
 	return f.CallJob(ctx, "raise the retries of", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: q}})
 }
 
-// Speculate turns the second attempts of a job on or off. A farm that lacks the feature has none to turn off.
+// Speculate turns the second attempts of a job on or off.
 func (f Farm) Speculate(ctx context.Context, id string, on bool) error {
-	known, err := f.Conn.Has(ctx, feature.Speculation)
-	switch {
-	case err != nil:
-		return err
-	case !known && on:
-		return fmt.Errorf("%w: %w", conn.ErrInvalid, feature.Speculation.Refusal())
-	case known:
-		_, err = f.CallJob(ctx, "change", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: &api.LimitJob{Id: id, Speculate: &on}}})
-	}
+	_, err := f.CallJob(ctx, "change", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: &api.LimitJob{Id: id, Speculate: &on}}})
 	return err
 }
 
 // CheckConcurrency returns an error unless the farm can give a job the limit n.
-func (f Farm) CheckConcurrency(ctx context.Context, n int) error {
+func CheckConcurrency(n int) error {
 	if n < NoLimit || n > taskopts.MaxConcurrency {
 		return fmt.Errorf("%w: the concurrency %d is out of range: use 1 to %d", conn.ErrInvalid, n, taskopts.MaxConcurrency)
 	}
-	return f.Conn.Require(ctx, feature.Concurrency)
+	return nil
 }
 
 // CheckStopAfter returns an error unless the farm can stop a job after n failed inputs.
-func (f Farm) CheckStopAfter(ctx context.Context, n int) error {
+func CheckStopAfter(n int) error {
 	if n < NoLimit || n > taskopts.MaxStopAfter {
 		return fmt.Errorf("%w: the farm can stop a job after 1 to %d failed inputs, not after %d: use a lower --max-failures (StopAfter), or -1", conn.ErrInvalid, taskopts.MaxStopAfter, n)
 	}
-	return f.Conn.Require(ctx, feature.JobRules)
+	return nil
 }

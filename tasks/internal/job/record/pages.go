@@ -34,8 +34,8 @@ func (p *Pages) Find(ctx context.Context, first uint64) (*api.Task, error) {
 		p.page = p.page[1:]
 	}
 	if len(p.page) == 0 || p.page[0].First != first {
-		r, err := p.farm.Conn.Inspect(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: p.job, First: first, Inputs: MaxPage}}})
-		if err != nil && !errors.Is(err, conn.ErrOlderFarm) && !errors.Is(err, conn.ErrNotFound) && !errors.Is(err, conn.ErrDenied) {
+		r, err := p.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: p.job, First: first, Inputs: MaxPage}}}, false)
+		if err != nil && !errors.Is(err, conn.ErrNotFound) && !errors.Is(err, conn.ErrDenied) {
 			return nil, err
 		}
 		p.page, p.read = r.GetTasks().GetTasks(), time.Now()

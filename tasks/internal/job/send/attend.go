@@ -3,7 +3,6 @@ package send
 import (
 	"context"
 
-	"farm/internal/work/feature"
 	"farm/tasks/internal/job/record"
 )
 
@@ -17,9 +16,6 @@ func (j *Job) attend(ctx context.Context) error {
 	if !j.plan.Here || j.opened.Attendance == attendance {
 		return nil
 	}
-	known, err := j.farm.Conn.Has(ctx, feature.HeldJobs)
-	if known {
-		_, err = j.farm.AttendJob(ctx, j.plan.ID, attendance)
-	}
+	_, err := j.farm.AttendJob(ctx, j.plan.ID, attendance)
 	return err
 }

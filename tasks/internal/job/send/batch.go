@@ -164,7 +164,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 			return nil, err
 		}
 	}
-	if len(msg.Work.Folders) > 0 && !b.plan.Plain {
+	if len(msg.Work.Folders) > 0 {
 		cargo.NeedAttributes(msg)
 	}
 	if b.folderNeed != "" {

@@ -7,9 +7,7 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/base/text"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/internal/work/wording"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
@@ -87,22 +85,13 @@ func (b *batcher) refuseExtraInputs(ctx context.Context, inputs *describe.Feed) 
 	if b.opened.State != "running" && b.opened.Finished == 0 {
 		return nil
 	}
-	known := true
-	if b.opened.Resumable() {
-		var err error
-		if known, err = b.farm.Conn.Has(ctx, feature.Resuming); err != nil {
-			return err
-		}
-		if known && b.opened.Incomplete != "" { // only Compare gets here: the map will resume the job
-			return nil
-		}
+	if b.opened.Resumable() && b.opened.Incomplete != "" { // only Compare gets here: the map will resume the job
+		return nil
 	}
 	err := b.takeInputs(ctx, inputs, 1)
 	switch {
 	case err != nil || len(b.batch) == 0:
 		return err
-	case !known:
-		return record.Incomplete(text.JobNeedsLevel(b.plan.ID))
 	case b.first < b.opened.Inputs && !b.foundAll():
 		return b.taskIsGone()
 	}

@@ -85,12 +85,7 @@ func (s *fileSender) add(ctx context.Context) error {
 	switch {
 	case p.IsLarge():
 		cargo.AskForSize(msg, p)
-	case !p.HasAttributes():
-	case s.plan.Plain && !s.found:
-		if p.Plain, err = p.PlainTwin(); err != nil {
-			return err
-		}
-	default:
+	case p.HasAttributes():
 		cargo.NeedAttributes(msg)
 	}
 	task := s.newMapTask()
@@ -117,9 +112,6 @@ func (s *fileSender) flush(ctx context.Context) error {
 		if p != nil {
 			parcels = append(parcels, p)
 		}
-		if p != nil && p.Plain != nil {
-			parcels = append(parcels, p.Plain)
-		}
 	}
 	if err := s.read(ctx, parcels); err != nil {
 		return err
@@ -127,9 +119,6 @@ func (s *fileSender) flush(ctx context.Context) error {
 	for i, p := range s.parcels {
 		if p != nil {
 			s.calls[i].GetSubmit().Attached = &api.Attachments{Input: p.Manifest}
-		}
-		if p != nil && p.Plain != nil {
-			s.calls[i].GetSubmit().Attached.PlainInput = p.Plain.Manifest
 		}
 	}
 	if err := s.submit(ctx, parcels); err != nil {

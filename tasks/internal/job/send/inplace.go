@@ -46,7 +46,7 @@ func (s *fileSender) compareGroup(ctx context.Context, parcels []*cargo.Parcel) 
 
 // editedInPlace reports whether a submission differs from the existing task only by that task's own files. p can be nil.
 func (s *fileSender) editedInPlace(ctx context.Context, asked *api.Submit, p *cargo.Parcel) bool {
-	r, err := s.farm.Conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: asked.Id}}})
+	r, err := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: asked.Id}}}, false)
 	if err != nil || p == nil {
 		return false
 	}

@@ -14,7 +14,6 @@ import (
 	"farm/api"
 	"farm/internal/command/named"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
@@ -48,7 +47,6 @@ type Job struct {
 	sharedHasTwin bool              // the farm has the shared files also without attributes
 	here          *api.Here         // with Map.Here
 	folderNeed    string            // likewise
-	farmHasTerms  bool              // the work can be reused, and the farm has feature.NamedFiles
 	finder        *named.Finder     // nil unless the work is a command from this machine
 	change        string            // a sentence about a named file that has changed since an input has succeeded
 	visit         *named.Visit      // can be nil
@@ -66,10 +64,10 @@ type Job struct {
 // NewJob returns the job of a plan. It makes no request.
 func NewJob(farm record.Farm, plan *check.Plan) *Job { return &Job{farm: farm, plan: plan} }
 
-// Open begins the fold, creates or finds the job, and sets its limits. It resumes a cancelled job if the farm can do that.
+// Open begins the fold, creates or finds the job, and sets its limits. It resumes a cancelled job.
 func (j *Job) Open(ctx context.Context) error {
 	j.run = rand.Text()
-	newFold, err := j.plan.BeginFold(ctx, j.plan.Source, j.plan.FarmHasRules)
+	newFold, err := j.plan.BeginFold(ctx, j.plan.Source)
 	if err != nil {
 		return err
 	}
@@ -107,14 +105,7 @@ func (j *Job) speculate(ctx context.Context) error {
 	if on := j.plan.Speculate; on != nil {
 		return j.farm.Speculate(ctx, j.plan.ID, *on && !kinds.AsksToWrite(j.plan.Grants))
 	}
-	if j.plan.Kind.Name != kinds.Cell || j.opened.Total > 0 {
-		return nil
-	}
-	waitsToBeAsked, err := j.farm.Conn.SeemsToHave(ctx, feature.AskedSpeculation)
-	if waitsToBeAsked || err != nil {
-		return err
-	}
-	return j.farm.Speculate(ctx, j.plan.ID, false)
+	return nil
 }
 
 // open creates the job, or finds the existing one to continue.
@@ -133,9 +124,7 @@ func (j *Job) open(ctx context.Context) (err error) {
 	}
 	j.keptSettings = j.opened.KeptSettings
 	j.sharedHasTwin = j.opened.Spec.GetAttached().GetPlainShared() != nil
-	if err := j.prepareReuse(ctx); err != nil {
-		return err
-	}
+	j.prepareReuse()
 	return j.checkReceived(ctx)
 }
 
@@ -158,7 +147,7 @@ func (j *Job) checkReceived(ctx context.Context) error {
 func (j *Job) limitFailures(ctx context.Context) error {
 	n := max(j.plan.StopAfter, 0)
 	hasUnknownInputs := j.opened.Inputs > 0 && !j.opened.KnowsInputs
-	farmCanStop := n <= taskopts.MaxStopAfter && j.plan.FarmHasRules && !hasUnknownInputs
+	farmCanStop := n <= taskopts.MaxStopAfter && !hasUnknownInputs
 	if !j.plan.Detached && !farmCanStop {
 		n = 0
 	}
@@ -198,14 +187,10 @@ func (j *Job) limitConcurrency(ctx context.Context) error {
 	return err
 }
 
-// resume resumes a cancelled job, if the farm can do that.
+// resume resumes a cancelled job.
 func (j *Job) resume(ctx context.Context) error {
 	if !j.opened.Resumable() {
 		return nil
-	}
-	known, err := j.farm.Conn.Has(ctx, feature.Resuming)
-	if !known {
-		return err
 	}
 	j.resumed = true
 	o := j.plan.Options
@@ -270,7 +255,8 @@ func (j *Job) Abandon(ctx context.Context, cause error) error {
 
 // mayBeStopped reports whether the cause of an error can be that the farm has stopped the job.
 func (j *Job) mayBeStopped(err error) bool {
-	cancelledByRule := j.plan.FarmHasRules && errors.Is(err, record.ErrCancelled)
+	hasRules := j.plan.StopAfter > 0 || j.plan.HasFold()
+	cancelledByRule := hasRules && errors.Is(err, record.ErrCancelled)
 	return err != nil && (j.refused.Load() || cancelledByRule)
 }
 

@@ -2,7 +2,6 @@ package send
 
 import (
 	"cmp"
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,9 +63,9 @@ func newPacer(farm record.Farm, plan *check.Plan, progress *Progress) *pacer {
 }
 
 // awaitResults prepares the pace of a map that reads its results.
-func (p *pacer) awaitResults(ctx context.Context) {
+func (p *pacer) awaitResults() {
 	p.flow = newFlow(min(max(windowPerSlot*int(p.slots.Load()), minWindow), maxWindow))
-	p.growth.trials, p.growth.round.begun = p.suitsTrials(ctx), time.Now()
+	p.growth.trials, p.growth.round.begun = p.suitsTrials(), time.Now()
 }
 
 // growEvery is the number of tasks for each slot after which a map that reads no results doubles its batch size.

@@ -8,7 +8,6 @@ import (
 	"farm/api"
 	"farm/internal/base/net/pace"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 )
@@ -69,14 +68,4 @@ func (p *pacer) largestBatch() int {
 }
 
 // suitsTrials reports whether the map can use large batches. Calls with grants should not be repeated without need.
-func (p *pacer) suitsTrials(ctx context.Context) bool {
-	if p.chunk > 0 || len(p.plan.Grants) > 0 {
-		return false
-	}
-	needed := feature.Trials
-	if p.plan.HasFold() {
-		needed = feature.DividedFolds
-	}
-	ok, _ := p.farm.Conn.SeemsToHave(ctx, needed) // other calls of the map report the errors
-	return ok
-}
+func (p *pacer) suitsTrials() bool { return p.chunk <= 0 && len(p.plan.Grants) == 0 }

@@ -16,7 +16,6 @@ import (
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
 	"farm/internal/command/named"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"
@@ -55,26 +54,19 @@ func (r *repeats) next(w *api.Work) uint64 {
 	return uint64(n)
 }
 
-// prepareReuse sets the fields of a job whose results can be reused.
-func (j *Job) prepareReuse(ctx context.Context) (err error) {
+// prepareReuse gives a finder to a job of commands whose files are on this machine.
+func (j *Job) prepareReuse() {
 	p := j.plan
-	if !p.Kind.Has(kinds.Bundles) {
-		return nil
+	// A server must not look at its own files for a caller.
+	if p.Kind.Has(kinds.Bundles) && p.Template != nil && p.Supplied == nil {
+		j.finder = named.NewFinder(j.namedJob())
 	}
-	if j.farmHasTerms, err = j.farm.Conn.Has(ctx, feature.NamedFiles); err != nil {
-		return err
-	}
-	if p.Template == nil || p.Supplied != nil { // a server must not look at its own files for a caller
-		return nil
-	}
-	j.finder = named.NewFinder(j.namedJob())
-	return nil
 }
 
 // namedJob describes the map for package named. The line of a map without a command only tells it from other maps.
 func (j *Job) namedJob() named.Job {
 	p := j.plan
-	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, OldFarm: !j.farmHasTerms, Visit: j.visit}
+	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit}
 	if p.Here { // a continued job has the same variables
 		job.Env = here.Environment()
 	}
@@ -102,7 +94,7 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 			return err
 		}
 	}
-	if b.farmHasTerms && len(b.batch) == 1 {
+	if b.plan.Kind.Has(kinds.Bundles) && len(b.batch) == 1 {
 		msg.Work.Repeat = b.repeats.next(msg.Work)
 	}
 	if len(b.earlier) > 0 {

@@ -29,7 +29,7 @@ func (j *Job) arrive(ctx context.Context) {
 
 // recall finds out what earlier jobs have done to the outputs of a command that asks for their results.
 func (j *Job) recall(ctx context.Context) (err error) {
-	if !j.plan.Reuse || j.finder == nil || !j.farmHasTerms {
+	if !j.plan.Reuse || j.finder == nil {
 		return nil
 	}
 	if j.plan.Here {

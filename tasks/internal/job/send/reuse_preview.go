@@ -11,7 +11,6 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/command/here"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks/internal/conn"
@@ -30,7 +29,8 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 		return nil, fmt.Errorf("%w: a preview needs Here and Reuse", conn.ErrInvalid)
 	}
 	j.arrive(ctx)
-	if err := cmp.Or(j.farm.Conn.Require(ctx, feature.NamedFiles), j.prepareReuse(ctx), j.recall(ctx)); err != nil {
+	j.prepareReuse()
+	if err := j.recall(ctx); err != nil {
 		return nil, err
 	}
 	jobs, err := j.jobsOfCommand(ctx)
@@ -137,7 +137,7 @@ func reasonToRun(msg *api.Submit, t *api.Task, job record.Job) string {
 
 // otherSettings is like reasonToRun for the parts of a task that its description lacks.
 func (j *Job) otherSettings(ctx context.Context, msg *api.Submit, task string) (string, error) {
-	r, err := j.farm.Conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}})
+	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}}, false)
 	if err != nil {
 		return "", err
 	}

@@ -40,7 +40,7 @@ func (j *Job) Stream(ctx context.Context, progress *Progress) (*Stream, error) {
 	if _, err := b.pace.countSlots(ctx); err != nil {
 		return nil, err
 	}
-	b.pace.awaitResults(ctx)
+	b.pace.awaitResults()
 	s := &Stream{batcher: b, window: newWindow(b.pace), allTaken: make(chan struct{}), sent: make(chan error, 1)}
 	ctx, s.stop = context.WithCancel(ctx)
 	s.running.Go(func() { b.pace.followSlots(ctx) })

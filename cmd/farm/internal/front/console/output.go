@@ -154,7 +154,7 @@ func missingOutput(cut bool, wrote int64, kept, shown int) int64 {
 	if !cut {
 		return 0
 	}
-	if wrote == 0 { // workers of older versions do not report the number
+	if wrote == 0 { // the stored outcomes of early releases lack the number
 		return 1
 	}
 	return max(wrote-int64(max(kept, shown)), 0)

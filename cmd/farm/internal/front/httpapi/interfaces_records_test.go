@@ -93,7 +93,7 @@ func F(l Line) int {
 		must(x.farm.Map(spec, tasks.Values(inputs)).Submit(ctx))(x.t)
 		x.send("GET jobs/"+spec.ID+"?wait=2m", "", http.StatusOK, `"state":"failed"`)
 		x.send("GET jobs/"+spec.ID+"/results", "", http.StatusOK, string(inputs[2]), string(inputs[3]))
-		must(x.farm.RetryJob(ctx, spec.ID))(x.t)
+		must(x.farm.JobHandle(spec.ID).Retry(ctx))(x.t)
 		x.send("GET jobs/"+spec.ID+"?wait=2m", "", http.StatusOK, `"state":"succeeded"`)
 		stored := x.farm.JobResultsWith(ctx, spec.ID, tasks.ResultOptions{})
 		continued := x.farm.Map(spec, tasks.Values(inputs)).ResultsWith(ctx, tasks.ResultOptions{})
@@ -151,7 +151,7 @@ var total int
 func F(key string) map[string]int { return map[string]int{key: 7} }
 func Add(s Sum) int { total += s.Total; return total }`
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "count", func(_ context.Context, key string) (map[string]int, error) { return map[string]int{key: 7}, nil })
+	tasks.Declare[string, map[string]int]("count", tasks.Task{}).Handle(mux, func(_ context.Context, key string) (map[string]int, error) { return map[string]int{key: 7}, nil })
 	var worker sync.WaitGroup
 	worker.Go(func() { _ = x.farm.Serve(x.t.Context(), mux, tasks.WorkerOptions{}) })
 	x.t.Cleanup(worker.Wait)

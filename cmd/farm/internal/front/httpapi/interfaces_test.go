@@ -251,7 +251,7 @@ func (x trial) cancelled() {
 	for _, stop := range stops {
 		j = x.named(j)
 		stop(j)
-		must(x.farm.WaitJob(x.t.Context(), j.id))(x.t)
+		must(x.farm.JobHandle(j.id).Wait(x.t.Context()))(x.t)
 		x.wantTotal(j, x.anyWay().run(x, j))
 	}
 }
@@ -354,7 +354,7 @@ func (x trial) wantFailure(j generatedJob, e ending, state string) {
 // wantVerdict checks that all views show the state of a job that does not succeed.
 func (x trial) wantVerdict(j generatedJob, state string) {
 	x.t.Helper()
-	library := must(x.farm.WaitJob(x.t.Context(), j.id))(x.t)
+	library := must(x.farm.JobHandle(j.id).Wait(x.t.Context()))(x.t)
 	web := decode[view.JobJSON](x.t, x.send("GET jobs/"+j.id, "", 200))
 	out, _, ok := x.command("job", "wait", "--json", j.id)
 	var command view.JobJSON

@@ -213,7 +213,7 @@ func testEdgesOfJobs(t *testing.T, u user) {
 	stopped := u.send("POST jobs?wait=2m", `{"command":["false"],"inputs":[1,2],"max_failures":0}`, 201, `"max_failures":0`, "than max_failures 0 allows")
 	must(u.farm.OpenJob(t.Context(), tasks.JobSpec{ID: "open"}))(t)
 	open := u.send("GET jobs/open", "", 200, "repeat its request with the field id")
-	must(u.farm.CancelJob(t.Context(), "open"))(t)
+	must(u.farm.JobHandle("open").Cancel(t.Context()))(t)
 	for _, answer := range []string{stopped, open, u.send("GET jobs/open/results", "", 200), u.send("POST jobs/open/retry", "", 409)} {
 		if strings.Contains(answer, " --") || strings.Contains(answer, `"--`) {
 			t.Errorf("an answer names a flag: %s", answer)
@@ -332,11 +332,11 @@ func testBrokenConnections(t *testing.T, u user) {
 	whole := dial(len(body))
 	var job *tasks.Job
 	for job == nil {
-		job, _ = u.farm.Job(t.Context(), "left")
+		job, _ = u.farm.JobHandle("left").Get(t.Context())
 	}
 	check(t, whole.Close())
 	for job.State == "open" {
-		job = must(u.farm.Job(t.Context(), "left"))(t)
+		job = must(u.farm.JobHandle("left").Get(t.Context()))(t)
 	}
 	if job.State != "running" || job.Inputs != inputs {
 		t.Errorf("the job is %s, with %d inputs", job.State, job.Inputs)

@@ -115,7 +115,8 @@ func (s schemas) object(t reflect.Type) string {
 	var properties strings.Builder
 	var required []string
 	for _, f := range reflect.VisibleFields(t) {
-		if f.Anonymous {
+		isRefused := t == reflect.TypeFor[JobStart]() && isOnlyForTasks(f.Name)
+		if f.Anonymous || isRefused {
 			continue
 		}
 		name, optional, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -123,9 +124,6 @@ func (s schemas) object(t reflect.Type) string {
 			required = append(required, name)
 		}
 		schema, about := s.of(f.Type), f.Tag.Get("about")
-		if t == reflect.TypeFor[JobStart]() && isOnlyForTasks(f.Name) { // generated clients have these fields
-			schema, about = schema+", deprecated: true", "must be empty, because only a task can have this option"
-		}
 		fmt.Fprintf(&properties, "        %s: {%s, description: %q}\n", name, schema, about)
 	}
 	text := "      type: object\n"

@@ -78,7 +78,7 @@ func Add(n int) []int { all = append(all, n); return all }`
 	const fatal = `import "os"
 func F(n int) int { if n == 1 { os.Exit(1) }; return n }`
 	must(u.farm.Map(tasks.Map{ID: "divided", Source: fatal, Call: "F", Chunk: 2, Retries: 1, Backoff: -1}, tasks.Values([]int{1, 2})).Submit(t.Context()))(t)
-	must(u.farm.WaitJob(t.Context(), "divided"))(t)
+	must(u.farm.JobHandle("divided").Wait(t.Context()))(t)
 	u.send("POST jobs", cell(fatal, `"id":"divided","call":"F","inputs":[1,2],"retries":1,"backoff":"0s"`), 201)
 }
 

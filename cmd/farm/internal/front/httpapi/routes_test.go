@@ -76,14 +76,14 @@ func testLists(t *testing.T, u user) {
 // The log arrives while the task runs, and ends with it.
 func testLog(t *testing.T, u user) {
 	release, mux := make(chan struct{}), tasks.NewMux()
-	tasks.HandleFunc(mux, "talk", func(ctx context.Context, _ int) error {
+	tasks.Declare[int, struct{}]("talk", tasks.Task{}).Handle(mux, func(ctx context.Context, _ int) (struct{}, error) {
 		tasks.FromContext(ctx).Log("first")
 		select {
 		case <-release:
 		case <-ctx.Done():
 		}
 		tasks.FromContext(ctx).Log("second")
-		return nil
+		return struct{}{}, nil
 	})
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error)

@@ -9,21 +9,15 @@ import (
 	"farm/tasks"
 )
 
-// Nodes and package tasks word their remedies for the command line, and nodes of earlier releases always will. An answer names
+// Nodes and package tasks word their remedies for the command line. An answer names
 // the fields of a request instead. Only whole phrases change, so the command lines of users stay as they are.
 
 // phrases has each phrase with its replacement.
 var phrases = sync.OnceValue(func() *strings.Replacer {
 	return strings.NewReplacer(
-		"--speculate (Speculate)", "speculate",
 		"--max-failures (StopAfter), or -1", "stop_after, or -1",
-		"--max-failures (StopAfter) of a detached job needs feature level 4: upgrade all nodes, or wait for the results", "stop_after needs feature level 4: upgrade all nodes",
 		"--fail-after-losses (FailAfterLosses)", "fail_after_losses",
-		"--keep-failed-files (KeepFailedFiles)", "keep_failed_files",
-		"--reuse (Reuse)", "reuse",
 		"--keep (Keep)", "keep",
-		"-j (Concurrency)", "concurrency",
-		" and use --queue NAME", " and set queue to NAME",
 		"and a longer --keep", "and a longer keep",
 		"with --use read:NAME or Grants", `with "uses": ["read:NAME"]`,
 		"start it with --out-dir or KeepFiles", "start it with keep_files",

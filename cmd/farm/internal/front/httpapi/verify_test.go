@@ -52,7 +52,7 @@ func testContinuedJobOutlivesItsFirstMap(t *testing.T, u user) {
 		cancel(nil)
 		if continued {
 			u.send("GET jobs/"+id, "", 200, `"state":"running"`, `"failed":0`)
-			must(u.farm.CancelJob(t.Context(), id))(t)
+			must(u.farm.JobHandle(id).Cancel(t.Context()))(t)
 		}
 		u.send("GET jobs/"+id+"?wait=2m", "", 200, `"state":"cancelled"`)
 	}

@@ -63,14 +63,14 @@ func proveGroups(t *testing.T, size int, ways ...string) {
 
 			quiet("Begin")
 			disturbed("Sort", true)
-			g.want("Sorted", must(tasks.Gather[int](t.Context(), g.view, "Sorted"))(t), keys)
+			g.want("Sorted", must(tasks.DeclareVar[[]int]("Sorted").Gather(t.Context(), g.view))(t), keys)
 			disturbed("Exchange", false)
 			disturbed("Relax", false)
 			quiet("Exchange")
 			quiet("Relax")
 			disturbed("Search", false)
 			for name, want := range map[string][]int{"Distance": distances, "Heat": heat, "Steps": slices.Repeat([]int{2}, size)} {
-				g.want(name, must(tasks.Pull[int](t.Context(), g.view, name))(t), want)
+				g.want(name, must(tasks.DeclareVar[int](name).Pull(t.Context(), g.view))(t), want)
 			}
 		})
 	}

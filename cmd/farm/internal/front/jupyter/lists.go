@@ -110,9 +110,5 @@ func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) erro
 
 // setList stores an encoded list. See namespace.Given for this use of SetJSON.
 func (r *run) setList(in *tasks.Namespace, name string, list []byte) error {
-	err := in.WithID(r.setID).SetJSON(r.wait, name, list)
-	if errors.Is(err, tasks.ErrInvalid) {
-		return fmt.Errorf("%w; nodes of an older version of farm cannot store the lists of a notebook, so upgrade them", err)
-	}
-	return err
+	return in.WithID(r.setID).SetJSON(r.wait, name, list)
 }

@@ -16,7 +16,6 @@ import (
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/work/awaited"
 	"farm/internal/work/engines"
-	"farm/internal/work/feature"
 	"farm/internal/work/wording"
 	"farm/namespace"
 	"farm/tasks"
@@ -120,7 +119,7 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	e := *failure
 	if e.Kind == "compile" {
-		return describe(fmt.Errorf("%s\nIf a worker runs an older version of farm, upgrade it: %%map needs release 0.4 or later", e.Message))
+		return describe(errors.New(e.Message))
 	}
 	if value, stack, ok := wording.SplitPanic(e.Message); ok {
 		e.Kind, e.Message, e.Stack = "panic", value, stack
@@ -199,12 +198,9 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	// Each task decodes the variables that the function uses, so it gets many inputs from the beginning.
 	batch := min(max(len(m.inputs)/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
 	spec := tasks.Map{ID: memo.Job, Source: m.program(memo), Call: mapCall, Chunk: batch, Timeout: r.timeout,
-		FoldNamespace: memo.results(), FoldCall: mapFold, FoldAnyOrder: true}
+		FoldNamespace: memo.results(), FoldCall: mapFold, FoldAnyOrder: true, StopAfter: 1}
 	if engines.Configured() != "" {
 		spec.Engine = namespace.EngineVM // the program imports the copy of the namespace
-	}
-	if feature.JobRules.In(uint64(status.Level)) {
-		spec.StopAfter = 1
 	}
 	inputs := make([]mapElement, len(m.inputs))
 	for i, part := range m.inputs {

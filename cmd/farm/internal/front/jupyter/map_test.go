@@ -28,7 +28,7 @@ func (c *client) runningMap(notebook string, before mapMemo) mapMemo {
 	t, f := c.t, sharedFarm(c.t)
 	for {
 		memo := must(readMemos(t.Context(), f.Namespace(notebook+memosMark)))(t).Maps["draws"]
-		if job, _ := f.Job(t.Context(), memo.Job); memo != before && job != nil && job.State == "running" && job.Done > 0 {
+		if job, _ := f.JobHandle(memo.Job).Get(t.Context()); memo != before && job != nil && job.State == "running" && job.Done > 0 {
 			return memo
 		}
 	}
@@ -58,7 +58,7 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 	c.run("factor = 100", first.Job+" still runs")
 	c.run("%ns "+notebook, first.Job+" still runs")
 	first.release(t)
-	must(f.WaitJob(t.Context(), first.Job))(t)
+	must(f.JobHandle(first.Job).Wait(t.Context()))(t)
 	must(f.Wait(t.Context(), first.storeID()))(t)
 	c.shows("show(draws)", `"0 2 4 6 8 10 "`)
 
@@ -70,8 +70,8 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 
 	// A cell that has succeeded computes again. It continues a job that still runs, or that was cancelled.
 	second := c.killDuringMap(notebook, first)
-	must(f.CancelJob(t.Context(), second.Job))(t)
-	must(f.WaitJob(t.Context(), second.Job))(t)
+	must(f.JobHandle(second.Job).Cancel(t.Context()))(t)
+	must(f.JobHandle(second.Job).Wait(t.Context()))(t)
 	id := c.submit(drawCell)
 	c.runningMap(notebook, first)
 	second.release(t)
@@ -83,13 +83,13 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 	for _, change := range []string{"factor = 3", "func scale(n int) int { return n*factor + 1 }", "numbers[0] = 7"} {
 		c.run(change)
 		next := c.killDuringMap(notebook, last)
-		if state := must(f.Job(t.Context(), last.Job))(t).State; state != "cancelled" {
+		if state := must(f.JobHandle(last.Job).Get(t.Context()))(t).State; state != "cancelled" {
 			t.Errorf("after %q, the earlier job is %s", change, state)
 		}
 		last = next
 	}
 	c.run("%reset")
-	if left := must(f.Namespaces(t.Context(), notebook+"*"))(t); len(left) > 0 || must(f.Job(t.Context(), last.Job))(t).State != "cancelled" {
+	if left := must(f.Namespaces(t.Context(), notebook+"*"))(t); len(left) > 0 || must(f.JobHandle(last.Job).Get(t.Context()))(t).State != "cancelled" {
 		t.Errorf("%%reset has left the job, or %d namespaces", len(left))
 	}
 }

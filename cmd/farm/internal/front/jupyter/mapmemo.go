@@ -106,7 +106,7 @@ func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err
 	return memo, err == nil, err
 }
 
-// retryWithTimeout lets the inputs without a result run with the present timeout, and reports whether the farm can do that.
+// retryWithTimeout lets the inputs without a result run with the present timeout, and reports whether the job can continue.
 func (r *run) retryWithTimeout(job *tasks.Job) bool {
 	if r.timeout == 0 || job.Incomplete != "" {
 		return false

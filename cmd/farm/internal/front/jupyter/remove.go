@@ -74,9 +74,5 @@ func (r *run) removeSharing(name string) error {
 	if _, err := r.runTask(r.name, cell.Replacing("", name), ignoreEvent); err != nil {
 		return r.explain(err, r.name, "")
 	}
-	info, err := r.show(r.wait)
-	if err == nil && slices.ContainsFunc(info.Variables, func(v tasks.VariableInfo) bool { return v.Name == name }) {
-		return fmt.Errorf("%s shares memory with other variables, and the worker is too old to remove such a variable; upgrade it", name)
-	}
-	return err
+	return nil
 }

@@ -135,9 +135,7 @@ func (x *allocator) tell(level slog.Level, format string, args ...any) {
 // plan takes the next step of the policy.
 func (x *allocator) plan() {
 	x.forgetPardoned()
-	if err := x.measure(); errors.Is(err, errors.ErrUnsupported) {
-		x.policy.Stop(err)
-	} else if err != nil { // the renewal of the token reports a farm that stays away
+	if err := x.measure(); err != nil { // the renewal of the token reports a farm that stays away
 		x.needed, x.forLoops = 0, 0
 	}
 	count := slurm.Count{Needed: x.needed, ForLoops: x.forLoops, Live: len(x.live)}

@@ -45,7 +45,7 @@ func createToken(ctx context.Context, client *tasks.Client, name string, farm ta
 		return nil, err
 	}
 	t := &token{client: client, id: info.ID, text: text}
-	if err := t.renew(ctx); err != nil { // an older farm cannot do that
+	if err := t.renew(ctx); err != nil {
 		return nil, errors.Join(err, t.remove(ctx))
 	}
 	return t, nil

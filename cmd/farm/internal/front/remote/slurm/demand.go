@@ -3,7 +3,6 @@ package slurm
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -158,9 +157,6 @@ func groupsWithoutWorkers(ctx context.Context, farm *tasks.Client) ([]tasks.Wait
 	overview, err := farm.Overview(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if len(overview.Waiting) > 0 && overview.Waiting[0].Cause == "" {
-		return nil, fmt.Errorf("%w: upgrade the nodes, which do not tell why their tasks wait", errors.ErrUnsupported)
 	}
 	return slices.DeleteFunc(overview.Waiting, func(g tasks.WaitingGroup) bool { return !LacksWorker(g.Cause) }), nil
 }

@@ -1,0 +1,129 @@
+package conn
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
+
+// A farm below feature.Floor would ignore or misread parts of a request. So a connection holds its
+// calls back until a node has stated a sufficient level, which the answer to its first question for
+// the members does. The level of a farm never falls, so that happens once. Questions for the status
+// are never held back, because an operator needs them for the upgrade.
+//
+// A lower level in that answer proves nothing. The node can be behind, and a farm that is new or has
+// just been upgraded raises its level a moment after its start. The connection then asks the leader,
+// and refuses calls only if the leader names a member that supports less than the floor. Otherwise the
+// calls wait for the level, as they would wait for an election.
+
+// ownLevel is the feature level of this version of farm.
+const ownLevel = feature.Floor + 1
+
+// userAgent tells the nodes the level of a client or handler worker, so that a later release can refuse
+// it clearly. gRPC sends it once for each stream, and adds its own name and version.
+var userAgent = fmt.Sprintf("farm-level/%d", ownLevel)
+
+// oldFarmError is the refusal of a farm whose nodes cannot reach feature.Floor.
+type oldFarmError struct {
+	level uint64
+	nodes []string // those that support less than the floor
+}
+
+func (e *oldFarmError) Error() string {
+	return fmt.Sprintf("the farm has feature level %d, but this version of farm needs level %d: "+
+		"upgrade its nodes (%s) and start them without --hold-level, or use the farm command and library of their release",
+		e.level, feature.Floor, strings.Join(e.nodes, ", "))
+}
+
+func (*oldFarmError) Unwrap() error { return errors.ErrUnsupported }
+
+// holdsBack reports whether a call must wait for the level of the farm. The caller must hold mu.
+func (c *Conn) holdsBack(cl *Call) bool { return !c.hasFloor && cl.msg.GetStatus() == nil }
+
+// noteLevel records the level that any node has stated, or 0 if a node has refused the question. The
+// caller must hold mu.
+func (c *Conn) noteLevel(level uint64) {
+	switch {
+	case c.hasFloor || c.closed:
+	case level >= feature.Floor:
+		c.releaseCalls()
+	case !c.asksLeader:
+		c.asksLeader = true
+		c.stopped.Go(c.followLeaderLevel)
+	}
+}
+
+// releaseCalls sends the calls that were held back, in their order. The caller must hold mu.
+func (c *Conn) releaseCalls() {
+	var held []*Call
+	for _, cl := range c.pending {
+		if c.holdsBack(cl) {
+			held = append(held, cl)
+		}
+	}
+	slices.SortFunc(held, func(a, b *Call) int { return cmp.Compare(a.msg.Seq, b.msg.Seq) })
+	c.hasFloor, c.refusal = true, nil
+	for _, cl := range held {
+		c.enqueue(cl)
+	}
+	c.setSession(c.session) // wakes up the callers of Current
+}
+
+// followLeaderLevel asks the leader for the level until the farm has the floor. It continues after a
+// refusal, so that a program which keeps its client notices the upgrade.
+func (c *Conn) followLeaderLevel() {
+	for try := 0; c.ctx.Err() == nil; try++ {
+		// With Own, the leader asks the members for their levels, but not for the hashes of their states.
+		r, err := c.Do(c.ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
+		if c.judgeLevel(r.GetStatus(), err) {
+			return
+		}
+		c.BackOff(c.ctx, try)
+	}
+}
+
+// judgeLevel releases or refuses the calls after an answer of the leader, or lets them wait. It reports
+// whether the farm has the floor.
+func (c *Conn) judgeLevel(st *api.Status, err error) bool {
+	c.mu.Lock()
+	c.noteLevel(st.GetLevel())
+	if c.hasFloor || c.closed || errors.Is(err, ErrUnavailable) {
+		defer c.mu.Unlock()
+		return c.hasFloor
+	}
+	if err == nil {
+		level := max(st.GetLevel(), 1) // the first release states none
+		if old := membersBelowFloor(st); len(old) > 0 {
+			err = &oldFarmError{level: level, nodes: old}
+		} else {
+			c.lastErr = fmt.Errorf(`the farm stays at feature level %d, but this version of farm needs level %d: `+
+				`start or upgrade all nodes; "farm node list" shows them`, level, feature.Floor)
+		}
+	}
+	c.refusal = err
+	var refused []*Call
+	if err != nil {
+		refused = c.removeAllPending(c.holdsBack)
+		c.setSession(c.session) // wakes up the callers of Current
+	}
+	c.mu.Unlock()
+	for _, cl := range refused {
+		cl.done(nil, err)
+	}
+	return false
+}
+
+// membersBelowFloor returns the IDs of the members that answer and support less than feature.Floor.
+func membersBelowFloor(st *api.Status) (ids []string) {
+	for _, n := range st.GetNodes() {
+		if n.Reachable && n.Level < feature.Floor {
+			ids = append(ids, n.Id)
+		}
+	}
+	return ids
+}
