@@ -14,8 +14,8 @@ import (
 	"farm/tasks/internal/job/check"
 )
 
-// MaxBundle is a size in bytes that always suits the shared files of a program or command together, for the
-// files of one input, and for the files that one task creates. The limit for each is 16 GiB.
+// MaxBundle is a size in bytes that farm always accepts for the shared files of a program or command together, for the
+// files of one input, and for the files that one task creates. The limit for each of them is higher: 16 GiB.
 const MaxBundle = bundle.MaxSmallBytes
 
 // SuppliedFile is a file that a program supplies itself. See Map.Supplied.
