@@ -58,17 +58,8 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 	}
 	check.FitCall(ctx, t.Program.cargo(), msg.Work)
 	content := t.content()
-	switch {
-	case msg.Id == "": // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
-	case t.callsDeployment(): // all workers for methods know attributes, and the role call could not ask
-		content.Attributes = true
-	default:
-		var err error
-		if content.Attributes, err = c.farm.Cargo.KeepsAttributes(ctx); err != nil {
-			return cargo.Attachments{}, err
-		}
-	}
-	a, err := c.farm.Cargo.Attachments(ctx, content)
+	content.Attributes = msg.Id != "" // a schedule has no ID. It must stay the same after a checkout of its files
+	a, err := content.Attachments(ctx)
 	a.AddTo(msg)
 	return a, err
 }
@@ -87,9 +78,6 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 
 // doProgram makes a call that contains msg, which has the attachments a. p is their program, or nil.
 func (c *Client) doProgram(ctx context.Context, p *cargo.Program, a cargo.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
-	if p != nil && msg.Namespace != "" {
-		p = p.ForMethods()
-	}
 	err = p.OrReleased(ctx, func(p *cargo.Program) (err error) {
 		sent := a.With(p)
 		msg.Attached = sent.Message

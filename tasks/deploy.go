@@ -142,7 +142,7 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 	msg.Id, msg.Needs = "", kinds.WithLevel(msg.Needs, kinds.MethodsLevel)
 	content := t.content()
 	content.Attributes = true
-	a, err := c.farm.Cargo.Attachments(ctx, content)
+	a, err := content.Attachments(ctx)
 	a.AddTo(msg)
 	return msg, a.Parcels, err
 }

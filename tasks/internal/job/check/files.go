@@ -62,9 +62,6 @@ func (m *Plan) listFiles(ctx context.Context) (*InputFiles, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := m.farm.Cargo.CheckSize(ctx, p); err != nil {
-			return nil, err
-		}
 		var stored int64
 		if p != nil {
 			if key := hashOfNames(entries); !seen[key] {
@@ -148,7 +145,7 @@ func (m *Plan) chooseAttributes(ctx context.Context) error {
 	case err == nil:
 		m.Attributes = job.Spec.GetFileAttributes()
 	case errors.Is(err, conn.ErrNotFound):
-		m.Attributes, err = m.farm.Cargo.KeepsAttributes(ctx)
+		m.Attributes, err = true, nil
 	}
 	return err
 }
