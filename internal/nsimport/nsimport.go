@@ -139,29 +139,6 @@ func Communicates(src string) (found bool) {
 	return found || usesFarm(src, "Wait", "Send")
 }
 
-// UsesCheckpoints reports whether a cell uses farm.SaveCheckpoint or farm.LoadCheckpoint.
-func UsesCheckpoints(src string) bool {
-	return strings.Contains(src, "Checkpoint") && usesFarm(src, "SaveCheckpoint", "LoadCheckpoint")
-}
-
-// UsesResources reports whether a cell uses a member of package farm that is about resources.
-func UsesResources(src string) bool {
-	members := []string{"CPUs", "Memory", "Resource", "Needs", "SubmitWith"}
-	return slices.ContainsFunc(members, func(m string) bool { return strings.Contains(src, m) }) && usesFarm(src, members...)
-}
-
-// UsesOptions reports whether a cell uses farm.Options or farm.SubmitWithOptions.
-func UsesOptions(src string) bool {
-	return strings.Contains(src, "Options") && usesFarm(src, "Options", "SubmitWithOptions")
-}
-
-// UsesRounds reports whether a cell uses a member of package farm that is about steps.
-func UsesRounds(src string) bool {
-	members := []string{"Round", "Group", "VoteToStop"}
-	isMentioned := func(name string) bool { return strings.Contains(src, name) }
-	return slices.ContainsFunc(members, isMentioned) && usesFarm(src, members...)
-}
-
 // usesFarm reports whether a cell uses one of the given members of package farm.
 func usesFarm(src string, members ...string) (found bool) {
 	farm := map[string]bool{"farm": true} // the namespace may have imported it earlier
