@@ -14,32 +14,19 @@ import (
 // This file checks that farm's advice is safe: no heard failure runs again, no timer fires early, and no
 // object waits unseen.
 
-// sourcesLevel is the feature level from which tasks record their sources.
-const sourcesLevel = 9
-
-// replacedLevel is the feature level from which a failure is no problem after a retry of its job has replaced it.
-const replacedLevel = 10
-
 // likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
 const likeScheduled = ".run-"
 
 // expectedHearing says whether a client has waited for a task.
 type expectedHearing struct {
-	hasSource bool // it was submitted at sourcesLevel
-	isRelied  bool // its sender counts on it, so no client's wait makes it heard
-	awaited   bool // farm knows that a client has waited
-	replaced  bool // by a retry of its job, at replacedLevel
-}
-
-// newHearing returns the hearing of a task that is submitted now.
-func (c *checker) newHearing(awaited bool) expectedHearing {
-	return expectedHearing{hasSource: c.state.Level >= sourcesLevel, awaited: awaited}
+	isRelied bool // its sender counts on it, so no client's wait makes it heard
+	awaited  bool // farm knows that a client has waited
+	replaced bool // by a retry of its job
 }
 
 // hasCaller reports whether a client has made the call for now.
 func (k *expectedTask) hasCaller() bool {
-	isMistaken := !k.hasSource && strings.Contains(k.id, likeScheduled)
-	return k.call.sender == "" && !k.call.isTimer && !isMistaken
+	return k.call.sender == "" && !k.call.isTimer
 }
 
 // isHeard reports whether a client or a sender may know that a task has failed or is cancelled.
@@ -57,7 +44,7 @@ func (c *checker) hearCommands(e *Event) []scheduler.Command {
 		k := c.tasks[id]
 		return k.final != scheduler.Failed || k.job != "" || k.isHeard()
 	})
-	if len(ids) == 0 || c.state.Level < sourcesLevel {
+	if len(ids) == 0 {
 		return nil
 	}
 	id := ids[uint64(e.N)%uint64(len(ids))]
@@ -67,7 +54,7 @@ func (c *checker) hearCommands(e *Event) []scheduler.Command {
 // followHearing follows a client that has waited for a task after its submission.
 func (c *checker) followHearing(x *scheduler.Hear) {
 	k := c.tasks[x.ID]
-	if k == nil || k.isRelied || !k.hasSource {
+	if k == nil || k.isRelied {
 		return
 	}
 	if k.final == scheduler.Failed && c.state.Task(k.id).Order == x.Order {
@@ -88,7 +75,7 @@ func (k *expectedTask) isOwed() bool {
 func (o *operator) checkOwed(problems []*api.Problem) {
 	owed := 0
 	for _, k := range o.calls {
-		if k.isOwed() && o.state.Level >= sourcesLevel {
+		if k.isOwed() {
 			owed++
 		}
 	}
@@ -125,8 +112,8 @@ func (o *operator) checkSeen(problems []*api.Problem) {
 }
 
 // dueAfterRetry returns the time before which a retried task must not start.
-func (c *checker) dueAfterRetry(k *expectedTask) int64 {
-	if c.state.Level >= sourcesLevel && k.isObjectsTimer() && k.highest == 0 {
+func (k *expectedTask) dueAfterRetry() int64 {
+	if k.isObjectsTimer() && k.highest == 0 {
 		return k.due
 	}
 	return 0
@@ -134,7 +121,7 @@ func (c *checker) dueAfterRetry(k *expectedTask) int64 {
 
 // checkRequestsNamed checks the remark of a task that removes or restores an object, before its replies end.
 func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
-	if c.state.Level < sourcesLevel || strings.Contains(remark, "open request") {
+	if strings.Contains(remark, "open request") {
 		return
 	}
 	for _, k := range c.calls {
@@ -148,9 +135,6 @@ func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 func (o *operator) checkAftermath() {
 	o.checkSeen(o.problems())
 	o.checkRetriesWithoutCautions()
-	if o.state.Level < sourcesLevel {
-		return
-	}
 	o.checkRemovedFailures(o.inState("unconfirmed"))
 	o.checkWeeksLater()
 	o.checkRemovedFailures(o.inState("unheard"))

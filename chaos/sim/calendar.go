@@ -26,7 +26,7 @@ const calendarBeats = 20
 
 // checkCalendar sends the log time to the other nodes. It also corrects the calendar time if
 // most clocks differ from it.
-func (n *node) checkCalendar(s *scheduler.State) {
+func (n *node) checkCalendar() {
 	if n.ticks%calendarBeats != 0 || n.correcting {
 		return
 	}
@@ -41,7 +41,7 @@ func (n *node) checkCalendar(s *scheduler.State) {
 			o.clock.Told(now, int64(n.w.now))
 		}
 	}
-	if by := logtime.Correction(differences); by != 0 && s.Level >= scheduler.Calendar {
+	if by := logtime.Correction(differences); by != 0 {
 		n.correcting = true
 		n.propose(&scheduler.SetShift{Shift: n.clock.Shift() + by}, func(scheduler.Result, error) { n.correcting = false })
 	}
@@ -50,9 +50,6 @@ func (n *node) checkCalendar(s *scheduler.State) {
 // rewind returns the commands that give schedules their right next time after the calendar
 // was corrected backwards.
 func (n *node) rewind(s *scheduler.State) (out []*scheduler.FireSchedule) {
-	if s.Level < scheduler.Calendar {
-		return nil
-	}
 	for _, x := range s.Schedules() {
 		if next := (max(n.today(), x.Last)/everyTick + 1) * everyTick; !x.Paused && next < x.Next {
 			out = append(out, &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
@@ -61,11 +58,9 @@ func (n *node) rewind(s *scheduler.State) (out []*scheduler.FireSchedule) {
 	return out
 }
 
-// calendarIsRight reports whether the calendar time agrees with the wall clocks. Farms below
-// the feature level Calendar do not correct it, so the result is true for them.
+// calendarIsRight reports whether the calendar time agrees with the wall clocks.
 func (w *world) calendarIsRight() bool {
-	s := w.checker.state
-	if s.Level < scheduler.Calendar || w.leader == nil {
+	if w.leader == nil {
 		return true
 	}
 	d := w.leader.today() - w.leader.wall()

@@ -32,7 +32,6 @@ type expectedCall struct {
 	inherited chunk.Hash // program of that method, which runs where nothing is deployed
 	isFront   bool
 	isTimer   bool
-	isOld     bool          // it was sent below objectsLevel
 	name      string        // of a named timer
 	request   *expectedTask // of a reply
 	reply     *expectedTask // of a request
@@ -70,7 +69,7 @@ func (k *expectedTask) endedBadly() bool {
 // addCall marks a task that the checker has just added as a call.
 func (c *checker) addCall(x *scheduler.Submit) *expectedCall {
 	k := c.tasks[x.ID]
-	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0, isOld: c.state.Level < objectsLevel}
+	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0}
 	c.calls = append(c.calls, k)
 	return k.call
 }
@@ -137,7 +136,7 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result)
 		check, reason = "reply", "its sender gets its failure as the outcome"
 	case k.call.unwanted:
 		check, reason = "timer", "its object has replaced it or was removed"
-	case selected && k.call.orphaned && !k.call.isOld && c.version(k.namespace) == 0:
+	case selected && k.call.orphaned && c.version(k.namespace) == 0:
 		check, reason = "timer", "it would revive its object"
 	case k.call.request.needsRepair():
 		check, reason = "reply", "its request has no outcome"
@@ -270,7 +269,7 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 	if o, remark := c.w.operator, t.TimerRemark(); o != nil && remark != "" {
 		c.w.after(settling, func() { o.follow(advice{text: remark, task: by.id}) })
 	}
-	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0 && c.state.Level >= objectsLevel
+	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0
 	var left []string
 	for _, k := range c.calls {
 		isTied, isOwn := k.call.isTied(), k.call.sender == k.namespace
@@ -289,7 +288,7 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 	if closes && by.call.isFront { // it cannot see the calls of others, so it gets only their number
 		tells = t.TimerRemark() != ""
 	}
-	if len(left) > 0 && c.state.Level >= objectsLevel && !tells {
+	if len(left) > 0 && !tells {
 		c.w.fail("timer", "task %s leaves the timers %q, but says %q", by.id, left, t.TimerRemark())
 	}
 }

@@ -25,7 +25,7 @@ func (o *operator) failedTasks() (with []*api.Task, without []*expectedTask) {
 }
 
 func (o *operator) retryInBulk(k *expectedTask) *scheduler.Retry {
-	return &scheduler.Retry{ID: k.id, Request: o.nextCallName(), Selected: o.state.Level >= objectsLevel}
+	return &scheduler.Retry{ID: k.id, Request: o.nextCallName(), Selected: true}
 }
 
 func (o *operator) retryWithoutCautions(advice) {
@@ -37,7 +37,7 @@ func (o *operator) retryWithoutCautions(advice) {
 
 // harmOfRetry returns the damage that the retry of a failed task could do according to the model, or "".
 func (o *operator) harmOfRetry(k *expectedTask) string {
-	isEarly := k.highest == 0 && k.due > o.state.Clock && o.dueAfterRetry(k) == 0
+	isEarly := k.highest == 0 && k.due > o.state.Clock && k.dueAfterRetry() == 0
 	switch {
 	case k.isHeard(), k.unique != nil:
 		return "run twice"

@@ -43,10 +43,9 @@ type checker struct {
 	returns         expectedReturns
 	checkpoints     expectedCheckpoints
 	asking          []*expectedTask            // tasks with requirements
-	oldAttempts     map[attemptID]bool         // attempts that were assigned before the feature level rose
 	health          map[string]*expectedHealth // by worker
 	cooldowns       map[workerJob]*expectedCooldown
-	reports         int // accepted reports from the level SickWorkers on
+	reports         int // accepted reports
 	entryBytes      int // that the present entry has changed
 	idleSeconds     int // in which memory was free, and no wait for it has ended
 	expectedObjects
@@ -458,8 +457,7 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 	}
 }
 
-// followCommand updates the checker after an accepted command about workers, tasks, jobs, schedules or
-// the feature level.
+// followCommand updates the checker after an accepted command about workers, tasks, jobs or schedules.
 func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 	switch x := cmd.(type) {
 	case *scheduler.FireSchedule:
@@ -495,13 +493,6 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.jobs[x.ID].speculation = x.Mode
 	case *scheduler.LimitFailures:
 		c.jobs[x.ID].stopAfter = int(x.StopAfter)
-	case *scheduler.RaiseLevel:
-		c.oldAttempts = map[attemptID]bool{}
-		for _, k := range c.tasks {
-			if k.current != nil {
-				c.oldAttempts[*k.current] = true
-			}
-		}
 	case *scheduler.Cancel:
 		c.tasks[x.ID].givenUp = true
 	case *scheduler.SealJob:
@@ -526,12 +517,9 @@ func (c *checker) describeCurrent(task string) string {
 
 // checkSuspects checks that a task that lost too many workers is the only new task on its worker.
 func (c *checker) checkSuspects(worker string) {
-	if c.state.Level < scheduler.LoneSuspects {
-		return
-	}
 	suspect := ""
 	for _, t := range c.state.Assigned(worker) {
-		if suspect != "" && !c.oldAttempts[attemptID{worker, t.Incarnation, t.ID, t.Attempt}] {
+		if suspect != "" {
 			c.w.fail("blame", "worker %s received task %s, although task %s must run alone there", worker, t.ID, suspect)
 		}
 		if t.Losses >= scheduler.SuspectLosses {
@@ -566,7 +554,7 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 			if c.started[*a] {
 				started++
 			}
-			if c.state.Level >= scheduler.LoneSuspects && now > scheduler.SuspectLosses {
+			if now > scheduler.SuspectLosses {
 				suspects++
 			}
 		}
@@ -604,7 +592,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 			k.requires = *o.Requires
 		}
 	}
-	k.expectedHearing = c.newHearing(x.Awaited)
+	k.awaited = x.Awaited
 	c.addImports(k, x)
 	ready := c.addTiming(k, x)
 	if x.Delay > 0 {
@@ -643,7 +631,7 @@ func (c *checker) addChildren(k *expectedTask) {
 		}
 		c.w.stats.Spawned++
 		n := &expectedTask{id: x.id, namespace: x.namespace, kind: scheduler.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, scheduler.DefaultQueue), key: x.key}
-		n.expectedHearing = c.newHearing(k.awaited && x.job != "")
+		n.awaited = k.awaited && x.job != ""
 		n.isRelied = x.delay == 0
 		ready := true
 		if x.after != "" {
@@ -863,7 +851,7 @@ func (c *checker) addFold(j *expectedJob, k *expectedTask) {
 	if c.state.Task(f.id) == nil {
 		c.w.fail("job", "task %s of job %s succeeded, but its fold does not exist", k.id, k.job)
 	}
-	f.expectedHearing = c.newHearing(k.awaited)
+	f.awaited = k.awaited
 	c.addTask(f)
 }
 
@@ -877,11 +865,11 @@ func (c *checker) addReplacements(x *scheduler.Replace) {
 		j.round, j.cancelled, j.failed = x.Round, false, nil
 	}
 	j.ended = false
-	k.replaced = k.final == scheduler.Failed && c.state.Level >= replacedLevel
+	k.replaced = k.final == scheduler.Failed
 	for _, it := range x.Items {
 		c.lastPosition++
 		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: scheduler.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
-		c.tasks[it.ID].expectedHearing = c.newHearing(k.awaited)
+		c.tasks[it.ID].awaited = k.awaited
 	}
 	if k.fold == "" && k.final != scheduler.Succeeded {
 		j.tasks = slices.DeleteFunc(j.tasks, func(id string) bool { return id == k.id })
@@ -1078,7 +1066,7 @@ func (c *checker) cleanUp() {
 			if x := c.w.calls[name]; x != nil && x.answered {
 				delete(c.w.calls, name) // so that this is a new call
 			}
-			c.w.callFarm(name, func() scheduler.Command { return c.w.drainCommand(w.ID, false) })
+			c.w.callFarm(name, func() scheduler.Command { return drainCommand(w.ID, false) })
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (k *worker) Checkpoint(q *api.CheckpointRequest) {
 
 // useCheckpoints lets an attempt that has just started use checkpoints. The task ID decides whether it does.
 func (k *worker) useCheckpoints(x *execution) {
-	if hashOf("checkpoint "+x.Task)%3 > 0 || !x.Assign.MayCheckpoint || x.InSprint {
+	if hashOf("checkpoint "+x.Task)%3 > 0 || x.InSprint {
 		return
 	}
 	seen, c := x.seen(), k.w.checker

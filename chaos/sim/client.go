@@ -37,7 +37,7 @@ func (w *world) inject(e *Event) {
 				return w.commitCommand(e)
 			}
 			c := e.submitCommand(w.checker.version(e.NS))
-			c.Awaited = w.checker.state.Level >= sourcesLevel && hashOf(cmp.Or(e.Job, e.ID))%2 == 0
+			c.Awaited = hashOf(cmp.Or(e.Job, e.ID))%2 == 0
 			return e.withToken(c)
 		})
 	case doDeploy, doRollback, doUndeploy, doToken, doCall, doOperate:
@@ -71,7 +71,7 @@ func (w *world) inject(e *Event) {
 	case doLimitFailures:
 		w.callFarm("limit failures "+e.ID, func() scheduler.Command { return &scheduler.LimitFailures{ID: e.ID, StopAfter: uint32(max(e.N, 0))} })
 	case doRetry:
-		w.callFarm(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg), w.checker.state.Level) })
+		w.callFarm(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg)) })
 	case doQueue:
 		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command { return e.queueCommand() })
 	case doAgain:
@@ -79,13 +79,13 @@ func (w *world) inject(e *Event) {
 			return &scheduler.Retry{ID: e.ID, Request: fmt.Sprint(e.At)}
 		})
 	case doRaise:
-		w.callFarm(fmt.Sprint("raise ", e.N), func() scheduler.Command { return &scheduler.RaiseLevel{Level: uint64(e.N)} })
+		w.callFarm("raise", func() scheduler.Command { return &scheduler.RaiseLevel{Level: scheduler.NewestLevel} })
 	case doRead:
 		w.read(e.ID, 0)
 	case doDrain:
-		w.callFarm("drain "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, true) })
+		w.callFarm("drain "+e.Who, func() scheduler.Command { return drainCommand(e.Who, true) })
 	case doUse:
-		w.callFarm("use "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, false) })
+		w.callFarm("use "+e.Who, func() scheduler.Command { return drainCommand(e.Who, false) })
 	case doStop:
 		w.callFarm("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
 	case doDepose:

@@ -42,7 +42,7 @@ const (
 	shortestProbeGap = int64(time.Second)
 )
 
-// expectedCooldown has the attempts of one job on one worker, from the level RestingWorkers on.
+// expectedCooldown has the attempts of one job on one worker.
 type expectedCooldown struct {
 	hasResults bool
 	streaks    map[string]int // new failures since the last success or cooldown, by the requirements of the tasks
@@ -55,7 +55,7 @@ type workerJob struct{ worker, job string }
 
 // cooldownOf returns the expectation for a task on a worker, and the key of its streak. It returns nil if no rule applies.
 func (c *checker) cooldownOf(k *expectedTask, worker string) (r *expectedCooldown, streak string) {
-	if c.state.Level < scheduler.RestingWorkers || k.job == "" || k.fold != "" {
+	if k.job == "" || k.fold != "" {
 		return nil, ""
 	}
 	key := workerJob{worker, k.job}

@@ -64,10 +64,6 @@ func (e expectedDeployments) previous(pattern string) (list []scheduler.Deployme
 
 // followDeploy follows an accepted Deploy.
 func (c *checker) followDeploy(x *scheduler.Deploy) {
-	isPlain := len(x.Others) == 0 && x.Widens == "" && x.Deployment.Type == "" && x.Deployment.Slots == 0
-	if !isPlain && c.state.Level < objectsLevel {
-		c.w.fail("version", "farm accepted a service at level %d", c.state.Level)
-	}
 	c.w.stats.deployed++
 	parts, newest := append([]scheduler.Deploy{*x}, x.Others...), uint64(0)
 	for i := range parts {
@@ -178,7 +174,7 @@ func (c *checker) checkSlot(k *expectedTask, worker string) {
 	if v == nil {
 		return
 	}
-	actsOutside := k.call != nil && slices.Contains(v.Needs, networkNeed) && c.state.Level >= objectsLevel
+	actsOutside := k.call != nil && slices.Contains(v.Needs, networkNeed)
 	for _, ahead := range c.tasks { // the order does not matter
 		switch {
 		case ahead == k || ahead.current == nil || ahead.namespace != k.namespace:

@@ -9,19 +9,17 @@ import (
 	"farm/scheduler"
 )
 
-// This file covers tasks that need the folder of their client. The first worker sees it, the second one does not,
-// and the third one is too old to look.
+// This file covers tasks that need the folder of their client. All workers but the second see it.
 
 // ---- generated events ----
 
 // sickBlind ends an attempt whose worker does not see its folder.
 const sickBlind = "blind"
 
-// addFolders lets some tasks need a folder, in every third plan that reaches the level for that. It has its own random
-// generator, so that the rest of the plan stays the same.
+// addFolders lets some tasks need a folder, in every third plan. It has its own random generator,
+// so that the rest of the plan stays the same.
 func (d *planner) addFolders() {
-	raises := slices.ContainsFunc(d.plan.Events, func(e Event) bool { return e.Do == doRaise })
-	if !raises || rand.New(rand.NewPCG(d.plan.Seed, 42)).IntN(3) > 0 {
+	if rand.New(rand.NewPCG(d.plan.Seed, 42)).IntN(3) > 0 {
 		return
 	}
 	for i := range d.plan.Events {
@@ -76,6 +74,5 @@ func (c *checker) meets(worker, need string, surely bool) bool {
 		pause = longestUnseen
 	}
 	at, unseen := w.unseen[need]
-	seeks := c.state.Level >= scheduler.ClientFolders && slices.Contains(w.has, kinds.LevelCapability(scheduler.ClientFolders))
-	return seeks && (!unseen || c.clock >= at+pause)
+	return !unseen || c.clock >= at+pause
 }

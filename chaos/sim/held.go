@@ -11,16 +11,15 @@ import (
 
 // This file covers handlers that meet conflicts while their queue has a pause or limits.
 
-// addContention adds such handlers to the plans that have handlers, and that raise the feature level. It has its own random
-// generator, so that the rest of the plan stays the same.
+// addContention adds such handlers to the plans that have handlers. It has its own random generator,
+// so that the rest of the plan stays the same.
 func (d *planner) addContention() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 72))
-	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doRaise && e.N == scheduler.NewestLevel })
-	if i < 0 || len(d.plan.Has) == 0 {
+	if len(d.plan.Has) == 0 {
 		return
 	}
 	const queue = "carrier"
-	at := max(time.Duration(rnd.Int64N(int64(span))), d.plan.Events[i].At)
+	at := time.Duration(rnd.Int64N(int64(span)))
 	for n := range 8 + rnd.IntN(16) {
 		at += time.Duration(rnd.IntN(3)) * d.plan.Task / 2
 		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("ship", n), Op: opTransfer, Queue: queue}
@@ -45,7 +44,7 @@ func (k *expectedTask) reserves(name string) bool {
 
 // mayStandAside reports whether the queue of a task can have taken its reserved places.
 func (c *checker) mayStandAside(k *expectedTask) bool {
-	return c.state.Level >= timerLevel && c.queues.of(k.queue).wasSet
+	return c.queues.of(k.queue).wasSet
 }
 
 // mayPass reports whether k can start before an older task in a namespace, because one of them has stood aside.
@@ -60,7 +59,7 @@ func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 
 // checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved place.
 func (c *checker) checkHeld() {
-	if c.state.Level < timerLevel || c.hasPendingChanges() {
+	if c.hasPendingChanges() {
 		return
 	}
 	for _, name := range letters(accounts) {

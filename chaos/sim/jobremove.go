@@ -10,7 +10,7 @@ import (
 // checkRemovals removes the jobs of a finished history from a copy of the state. Their tasks must go, and the
 // other ones must stay.
 func (c *checker) checkRemovals() {
-	if c.state.Level < scheduler.RemovedJobs || len(c.jobs) == 0 {
+	if len(c.jobs) == 0 {
 		return
 	}
 	c.state.Settle()

@@ -23,10 +23,9 @@ func mustMarshal(o proto.Message) []byte {
 	return b
 }
 
-// enlarge turns the result of some reports into a large one, if the feature level permits it.
-// The task ID decides which.
+// enlarge turns the result of some reports into a large one. The task ID decides which.
 func (k *worker) enlarge(r *api.Complete) {
-	if hashOf("large "+r.Task)%4 > 0 || r.Outcome.Error != nil || k.w.checker.state.Level < scheduler.LargeResults {
+	if hashOf("large "+r.Task)%4 > 0 || r.Outcome.Error != nil {
 		return
 	}
 	own := mustMarshal(r.Outcome)

@@ -69,7 +69,7 @@ func (k *worker) endWhenDrained(over, back time.Duration) {
 
 // continuesDraft reports whether a draining or silent worker may get a task.
 func (c *checker) continuesDraft(task string) bool {
-	return c.state.Level >= scheduler.NewestLevel && c.state.DraftOf(c.state.Task(task)).Count > 0
+	return c.state.DraftOf(c.state.Task(task)).Count > 0
 }
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/scheduler"
@@ -41,7 +40,7 @@ func (l *link) Push(i *api.Instruction) {
 
 // End implements leases.Link.
 func (l *link) End(why error) {
-	if errors.Is(why, leases.ErrGivenUp) && len(l.out) > 0 && l.node.w.checker.state.Level >= returnLevel {
+	if errors.Is(why, leases.ErrGivenUp) && len(l.out) > 0 {
 		l.send() // a real stream can send earlier instructions before it ends
 	}
 	l.ended = true
@@ -144,13 +143,6 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		c, ok := cmd.(*scheduler.Complete)
 		if ok {
 			n.uploadChunks(c)
-		}
-		if ok && c.Shortage != "" { // as in package dispatch
-			n.machine.View(func(s *scheduler.State) {
-				if !feature.DraftShortages.In(s.Level) {
-					c.Shortage = ""
-				}
-			})
 		}
 		if ok && c.Yield != nil {
 			n.machine.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })

@@ -16,9 +16,6 @@ import (
 // This file gives every third farm so little memory that twenty mails fill it, and that a portion
 // has one task. All other events of such a plan then meet refusals, waits and pending changes.
 
-// memoryLevel is the feature level whose rules the checker knows. Earlier levels get no limit.
-const memoryLevel = 9
-
 // Verbs of events about memory.
 const (
 	doMemory = "memory" // set the limit of the account to N bytes
@@ -43,11 +40,10 @@ const (
 // addMemory has its own random generator, so that the other events of the plan stay the same.
 func (d *planner) addMemory() {
 	own := &planner{rnd: rand.New(rand.NewPCG(d.plan.Seed, 101)), plan: d.plan}
-	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doRaise && e.N >= memoryLevel })
-	if i < 0 || own.below(3) > 0 {
+	if own.below(3) > 0 {
 		return
 	}
-	at := d.plan.Events[i].At + settling
+	at := settling
 	d.add(Event{At: at, Do: doMemory, N: tinyLimit})
 	d.add(Event{At: at, Do: doQueue, ID: mailQueue, Op: opPause})
 	d.add(Event{At: at, Do: doModel})
@@ -69,15 +65,11 @@ func (d *planner) addMemory() {
 
 // injectForMemory is inject for the verbs of this file.
 func (w *world) injectForMemory(e *Event) {
-	state := w.checker.state
-	if state.Level < memoryLevel {
-		return
-	}
 	switch e.Do {
 	case doMemory:
 		w.setMemory(uint64(e.N))
 	case doShrink:
-		w.setMemory(max(state.Memory().Used*100/uint64(max(e.N, 1)), tinyLimit/4))
+		w.setMemory(max(w.checker.state.Memory().Used*100/uint64(max(e.N, 1)), tinyLimit/4))
 	case doMail:
 		body := fmt.Appendf(nil, "%-1000s", work{op: opLook}.body())
 		for i := range e.N {

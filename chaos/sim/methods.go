@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -29,16 +28,6 @@ const (
 	programNeed = "kind:program"
 	networkNeed = "grant:network"
 )
-
-// methodCapabilities returns the capabilities of a worker that runs methods, sorted.
-func methodCapabilities() []string {
-	has := []string{kinds.ArchCapability(arch), networkNeed, programNeed}
-	for level := uint64(seriesLevel); level <= scheduler.NewestLevel; level++ {
-		has = append(has, kinds.LevelCapability(level))
-	}
-	slices.Sort(has) // level:10 comes before level:3
-	return has
-}
 
 func methodOf(receiver string) string { return receiver + ".Do" }
 
@@ -79,7 +68,6 @@ func (k *worker) runMethod(x *execution, report *attempts.Report) {
 		return
 	case op == opRemind:
 		send(r, own, opAppend, opRemind).Delay = delay
-	case !x.Assign.MayTie:
 	case op == opArm:
 		timer := send(r, own, opAppend, opArm, opFail, opDecline)
 		timer.Delay = delay

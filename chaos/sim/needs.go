@@ -201,12 +201,12 @@ func (c *checker) checkSnooze(k *expectedTask, wait int64, failures uint32) {
 // taskRetried updates the checker after the retry of a final task.
 func (c *checker) taskRetried(id string) {
 	k := c.tasks[id]
-	if k != nil && k.final == 0 && c.state.Level >= scheduler.EndedBackoffs {
+	if k != nil && k.final == 0 {
 		if k.highest == 0 || k.current != nil {
 			c.w.fail("retry", "the backoff of task %s was ended, although it runs or has had no attempt", id)
 		}
 		k.due = min(k.due, c.clock)
-		k.blocked = k.blocked && c.state.Level < timerLevel
+		k.blocked = false
 		return
 	}
 	if k == nil || k.final == 0 || k.final == scheduler.Succeeded {
@@ -222,7 +222,7 @@ func (c *checker) taskRetried(id string) {
 			c.w.fail("unique", "task %s was retried, although task %s holds its unique key %s", id, h.task.id, u.Key)
 		}
 	}
-	k.final, k.result, k.due, k.failures, k.position, k.started = 0, "", c.dueAfterRetry(k), 0, 0, false
+	k.final, k.result, k.due, k.failures, k.position, k.started = 0, "", k.dueAfterRetry(), 0, 0, false
 	k.retries++
 	c.lastNumber++
 	k.number = c.lastNumber

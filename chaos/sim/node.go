@@ -480,8 +480,8 @@ func (n *node) tick() {
 		due, early = n.dueSchedules(s), n.rewind(s)
 		deadline = s.NextDeadline()
 		reviewed = n.roster.Review(s, n.w.mono(), n.logTime())
-		n.checkCalendar(s)
 	})
+	n.checkCalendar()
 	if deadline != 0 && deadline <= n.logTime() && !n.ticking {
 		n.ticking = true
 		n.propose(&scheduler.Tick{}, func(scheduler.Result, error) { n.ticking = false })

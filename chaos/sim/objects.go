@@ -18,9 +18,6 @@ import (
 // This file generates the histories of a farm with objects, and has their clients and their operator. methods.go has the code
 // of the objects. deployments.go and calls.go have the checks.
 
-// objectsLevel is the feature level of services, slots, named timers, replies and the role call.
-const objectsLevel = 8
-
 // Verbs of events in plans with objects.
 const (
 	doDeploy   = "deploy"   // program ID, to the comma-separated patterns NS, each with an optional =TYPE; N slots; Needs; Op can be opForce
@@ -70,9 +67,8 @@ func drawObjects(seed uint64) *Plan {
 		d.plan.Slots = append(d.plan.Slots, 1+d.below(2))
 	}
 	d.plan.Task = oneOf(d, 200*time.Microsecond, 2*time.Millisecond, 60*time.Millisecond)
-	raised := oneOf(d, 0, 0, d.at()/2)
-	d.add(Event{At: raised, Do: doRaise, N: scheduler.NewestLevel})
-	d.add(Event{At: raised + time.Second, Do: doToken})
+	d.addRaise()
+	d.add(Event{At: time.Second, Do: doToken})
 	d.add(Event{Do: doDeploy, ID: "orders", NS: "o-*"})
 	d.add(Event{Do: doDeploy, ID: "seats", NS: "s-1*"})
 	for range 12 + d.below(12) {
@@ -171,7 +167,7 @@ func (w *world) prepareObjects() {
 	for i, n := range w.nodes {
 		secure.Members = append(secure.Members, scheduler.Member{Node: n.id, Key: scheduler.Fingerprint{3, byte(i)}})
 	}
-	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.Deployments}, secure}
+	commands := []scheduler.Command{secure}
 	for i := range w.plan.Events {
 		if e := &w.plan.Events[i]; e.Do == doDeploy {
 			commands = append(commands, &scheduler.Upload{Hash: chunk.HashOf([]byte(e.ID)), Bytes: []byte(e.ID)})
@@ -232,10 +228,10 @@ func (w *world) callCommand(e *Event) *scheduler.Submit {
 	}
 	c.Retries, c.Delay = uint32(e.Try), int64(e.For)
 	c.Options.Timing, c.Options.Requires = e.timingOf(), e.requirements()
-	c.Awaited = e.Who != byDetached && w.checker.state.Level >= sourcesLevel
+	c.Awaited = e.Who != byDetached
 	if e.Who == byDetached {
 		w.checker.state.SetDetached(c)
-		w.checker.detached[e.ID] = w.checker.state.Level >= objectsLevel
+		w.checker.detached[e.ID] = true
 	}
 	return c
 }
@@ -284,11 +280,10 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 		case e.ID != "" && e.ID != k.id:
 		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0, e.Op == opCancel && k.needsRepair():
 			list = append(list, &scheduler.Cancel{ID: k.id})
-		case e.Op == opDetach && k.final == 0 && w.checker.state.Level >= objectsLevel:
+		case e.Op == opDetach && k.final == 0:
 			list = append(list, &scheduler.Detach{ID: k.id})
 		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
-			selected := e.Op == opRetryAll && w.checker.state.Level >= objectsLevel
-			list = append(list, &scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: selected})
+			list = append(list, &scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: e.Op == opRetryAll})
 		case k.call.sender == "": // a repeated call of its client would create a removed call again
 		case e.Op == opRemove && endedBadly, e.Op == opRemove && k.call.reply.canStillRun():
 			list = append(list, &scheduler.PurgeTask{ID: k.id})

@@ -126,7 +126,7 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 	e, life := &n.w.checker.waits, workerLife{c.Worker, c.Incarnation}
 	s := n.w.checker.state
 	w := s.Worker(c.Worker)
-	if n.w.leader != n || n.applied < uint64(len(n.w.log)) || s.Level < scheduler.Patience || w == nil || w.Incarnation != c.Incarnation {
+	if n.w.leader != n || n.applied < uint64(len(n.w.log)) || w == nil || w.Incarnation != c.Incarnation {
 		return
 	}
 	limit, extra := e.limits[life], time.Duration(0)
@@ -253,7 +253,7 @@ func (c *checker) checkPatience() {
 		}
 		for _, t := range c.state.Assigned(w.ID) {
 			id := attemptID{w.ID, w.Incarnation, t.ID, t.Attempt}
-			if _, known := e.since[id]; !known || e.follower[id] && c.state.Level >= scheduler.Patience {
+			if _, known := e.since[id]; !known || e.follower[id] {
 				e.since[id] = c.clock
 			}
 			e.follower[id] = c.follows(t)

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"farm/scheduler"
 )
 
 // Plan determines a history completely. The events are a list, so that Shrink can shorten it.
@@ -84,7 +82,6 @@ const (
 	doDepose        = "depose"         // another node becomes the leader
 	doSchedule      = "schedule"       // ID NS: create a schedule
 	doClock         = "clock"          // the wall clock of node Who changes by For
-	doRaise         = "raise"          // raise the feature level to N
 )
 
 // faults contains the verbs that count as faults.
@@ -134,7 +131,7 @@ func Draw(seed uint64) *Plan {
 	}
 	d.addQueues()
 	d.addNeeds()
-	d.addLevel()
+	d.addRaise()
 	d.addSharing()
 	d.addLongTasks()
 	d.addLateReturns()
@@ -270,20 +267,6 @@ func (d *planner) addJob(at time.Duration) {
 			d.add(Event{At: at, Do: doRetry, ID: id, N: round + 1, Arg: task + "/fold"})
 		}
 	}
-}
-
-// addLevel lets most farms reach the newest feature level: some at the start, others under load,
-// like farms whose last node was upgraded.
-func (d *planner) addLevel() {
-	rnd := rand.New(rand.NewPCG(d.plan.Seed, 1)) // a separate generator, so that the rest of the plan stays the same
-	at := time.Duration(0)
-	switch rnd.IntN(4) {
-	case 0:
-		return
-	case 1, 2:
-		at = time.Duration(rnd.Int64N(int64(span)))
-	}
-	d.add(Event{At: at, Do: doRaise, N: scheduler.NewestLevel})
 }
 
 func (d *planner) addFault(kind string) { d.addFaultAt(d.at(), kind) }

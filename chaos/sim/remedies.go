@@ -161,7 +161,7 @@ func (o *operator) resumeQueue(a advice) {
 }
 
 func (o *operator) drainWorker(a advice) {
-	o.send(o.w.drainCommand(a.argumentOf("farm worker drain"), true))
+	o.send(drainCommand(a.argumentOf("farm worker drain"), true))
 }
 
 func (o *operator) stopWorker(a advice) {
@@ -171,7 +171,7 @@ func (o *operator) stopWorker(a advice) {
 func (o *operator) endDrains(advice) {
 	for _, w := range o.state.Workers() {
 		if w.Drain {
-			o.send(o.w.drainCommand(w.ID, false))
+			o.send(drainCommand(w.ID, false))
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (o *operator) retryJob(a advice) {
 	for _, id := range j.tasks {
 		if k := o.tasks[id]; k.endedBadly() {
 			e := Event{ID: job, N: int64(j.round + 1), Arg: id}
-			o.send(e.retryCommand(k.final, o.state.Level))
+			o.send(e.retryCommand(k.final))
 		}
 	}
 }

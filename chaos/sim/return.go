@@ -12,9 +12,6 @@ import (
 	"farm/scheduler"
 )
 
-// returnLevel is the feature level from which lost attempts can continue, and from which drains last.
-const returnLevel = 4
-
 // addLateReturns lets all workers of a third of the plans be away for longer than a lease. They return at almost the same
 // moment, so that old attempts race with new assignments.
 func (d *planner) addLateReturns() {
@@ -44,11 +41,8 @@ func (d *planner) addLateReturns() {
 }
 
 // drainCommand returns the command with which an operator drains a worker or ends its drain.
-func (w *world) drainCommand(worker string, drain bool) scheduler.Command {
-	switch {
-	case w.checker.state.Level < returnLevel:
-		return &scheduler.DrainWorker{Worker: worker, Drain: drain}
-	case drain:
+func drainCommand(worker string, drain bool) scheduler.Command {
+	if drain {
 		return &scheduler.OrderWorker{Worker: worker, Order: scheduler.OrderDrain}
 	}
 	return &scheduler.OrderWorker{Worker: worker, Order: scheduler.OrderUse}
@@ -96,9 +90,7 @@ func (c *checker) versionsOf(k *expectedTask) map[string]uint64 {
 
 // recordLost records an attempt that has ended with the loss of its worker.
 func (c *checker) recordLost(a *attemptID, b priorState) {
-	if c.state.Level >= returnLevel {
-		c.returns.lost[a.task] = lostAttempt{*a, b.losses[a.task], c.versionsOf(c.tasks[a.task]), c.returns.assigned[a.worker], b.followers[a.task]}
-	}
+	c.returns.lost[a.task] = lostAttempt{*a, b.losses[a.task], c.versionsOf(c.tasks[a.task]), c.returns.assigned[a.worker], b.followers[a.task]}
 }
 
 // mustContinue reports whether nothing can stand in the way of a lost attempt. It leaves out the cases that depend on

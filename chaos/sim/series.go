@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 
@@ -21,20 +20,6 @@ const (
 
 // stallTime is so long that farm waits for the attempt if its worker falls silent.
 const stallTime = 8 * time.Second
-
-// seriesLevel is the feature level from which a worker gets transactions in advance.
-const seriesLevel = 3
-
-// capabilities returns what the worker states in its Hello. The third worker knows no series and no folders.
-func (k *worker) capabilities() []string {
-	if k.w.plan.objects || k.w.plan.steps {
-		return k.w.plan.withoutSprints(methodCapabilities())
-	}
-	if k.id == "w3" {
-		return k.has
-	}
-	return append(slices.Clone(k.has), kinds.LevelCapability(seriesLevel), kinds.LevelCapability(scheduler.ClientFolders))
-}
 
 // ---- generated events ----
 
@@ -107,8 +92,8 @@ func (c *checker) joinSeries(k *expectedTask, e *scheduler.Effect) {
 		return
 	}
 	has := c.expectedWorkers[e.Worker].has
-	if c.state.Level < seriesLevel || !slices.Contains(has, kinds.LevelCapability(seriesLevel)) || slices.ContainsFunc(has, isHandler) {
-		c.w.fail("series", "%s gets transaction %s in advance at level %d, but has %q", e.Worker, k.id, c.state.Level, has)
+	if slices.ContainsFunc(has, isHandler) {
+		c.w.fail("series", "%s gets transaction %s in advance, but has %q", e.Worker, k.id, has)
 	}
 	k.series = strings.Join(k.declared(), "+")
 	before := c.tasks[e.Task.Predecessor().ID]

@@ -40,15 +40,14 @@ func (k work) shares() bool {
 
 // ---- generated events ----
 
-// addSharing adds bursts of tasks that share to most plans that raise the feature level. It must be
-// the last user of the random generator, so that the rest of the plan stays the same.
+// addSharing adds bursts of tasks that share to most plans. It must be the last user of the random
+// generator, so that the rest of the plan stays the same.
 func (d *planner) addSharing() {
-	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doRaise })
-	if i < 0 || d.below(4) == 0 {
+	if d.below(4) == 0 {
 		return
 	}
 	for range 2 + d.below(6) {
-		at := max(d.at(), d.plan.Events[i].At)
+		at := d.at()
 		for range 2 + d.below(12) {
 			at += time.Duration(d.below(3)) * min(d.plan.Task, 50*time.Millisecond) / 2
 			if d.below(4) == 0 {
@@ -60,7 +59,7 @@ func (d *planner) addSharing() {
 	}
 	if d.plan.Task < 50*time.Millisecond { // workers get no long attempts in advance
 		for range 2 + d.below(5) {
-			d.addSeries(max(d.at(), d.plan.Events[i].At))
+			d.addSeries(d.at())
 		}
 	}
 }

@@ -128,9 +128,6 @@ func (c *checker) checkTurn(k *expectedTask) {
 	}
 }
 
-// strandingLevel is the feature level from which a transaction without a worker leaves its lines.
-const strandingLevel = 3
-
 // recordStranded records which transactions later tasks can pass now.
 func (c *checker) recordStranded() {
 	for _, k := range c.bank.sharers {
@@ -140,7 +137,7 @@ func (c *checker) recordStranded() {
 
 // isStranded reports whether a task is a transaction that has left its lines for lack of a worker.
 func (c *checker) isStranded(t *scheduler.TaskRecord) bool {
-	if c.state.Level < strandingLevel || !t.IsTransaction() || t.State != scheduler.Queued || t.Kind != scheduler.Run {
+	if !t.IsTransaction() || t.State != scheduler.Queued || t.Kind != scheduler.Run {
 		return false
 	}
 	return !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool { return c.couldRun(w, t) })
@@ -167,7 +164,7 @@ func (c *checker) followSharedReport(k *expectedTask, x *scheduler.Complete, b p
 	case t.State == scheduler.Succeeded:
 		c.addChildren(k)
 		return
-	case t.Failures != b.failed && k.work.op != opOverdraw && c.state.Level >= scheduler.Transactions && len(k.uses()) > 0:
+	case t.Failures != b.failed && k.work.op != opOverdraw && len(k.uses()) > 0:
 		c.w.fail("blame", "a valid report of task %s counts as a failure: %q", k.id, t.Causes)
 	case t.State.Final():
 		return

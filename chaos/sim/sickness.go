@@ -53,7 +53,7 @@ func (k *worker) fallSick(e *Event) { k.sick = sickness{e.Op, k.w.now + e.For} }
 
 // sickAttempt ends an attempt that has just started if the worker is sick, and reports whether it is.
 func (k *worker) sickAttempt(x *execution) bool {
-	if k.w.healthy || k.w.now >= k.sick.until || k.sick.kind != sickFailing && !x.Assign.MayBlameWorker {
+	if k.w.healthy || k.w.now >= k.sick.until {
 		return false
 	}
 	x.sickness = k.sick.kind
@@ -84,7 +84,7 @@ var mishaps = []scheduler.Status{scheduler.Failure, scheduler.Unfit, scheduler.D
 // shortestDoubt is the time for which farm remembers a failure at least.
 const shortestDoubt = int64(30 * time.Second)
 
-// expectedSetbacks has the workers on which the attempts of a live task have gone wrong, from the level SickWorkers on.
+// expectedSetbacks has the workers on which the attempts of a live task have gone wrong.
 type expectedSetbacks struct {
 	failedOn map[string]int // number of the last failure on each worker, see checker.reports
 	unfitOn  []string       // since the last failure that counted
@@ -106,9 +106,6 @@ func (c *checker) resetHealth(worker string) {
 
 // followHealth checks the accepted report of an attempt. The task had the given number of failures before it.
 func (c *checker) followHealth(k *expectedTask, x *scheduler.Complete, failures uint32) {
-	if c.state.Level < scheduler.SickWorkers {
-		return
-	}
 	c.reports++
 	t, h := c.state.Task(k.id), c.health[x.Worker]
 	if x.Status == scheduler.Success {

@@ -18,12 +18,6 @@ const doSlow = "slow"
 // doSpeculate gives job ID the scheduler.SpeculationMode N.
 const doSpeculate = "speculate"
 
-// speculationLevel is the feature level from which tasks can have two attempts.
-const speculationLevel = 5
-
-// askedLevel is the feature level from which their job must have asked for that.
-const askedLevel = 6
-
 // ---- generated events ----
 
 // addStragglers adds a job with slow workers to most plans with several workers, and events at about the time of its second attempts. It has its
@@ -38,9 +32,6 @@ func (d *planner) addStragglers() {
 	const job = "race"
 	at, inputs := between(span-2*time.Second, span+8*time.Second), 3+rnd.IntN(6)
 	d.add(Event{At: at - 2*time.Second, Do: doOpenJob, ID: job, NS: []string{"", "a"}[rnd.IntN(2)]})
-	if rnd.IntN(8) > 0 {
-		d.add(Event{At: at - 2*time.Second, Do: doRaise, N: speculationLevel})
-	}
 	needs := ""
 	if handlers := strings.Count(strings.Join(d.plan.Has, ","), "handler:h"); 2*handlers > len(d.plan.Slots) {
 		needs = "handler:h"
@@ -144,21 +135,13 @@ func (k *expectedTask) endAttempt(number uint32) {
 	}
 }
 
-// allowsSecond reports whether a task of the job may have two attempts.
-func (j *expectedJob) allowsSecond(k *expectedTask) bool {
-	if j.speculation == scheduler.SpeculateCells {
-		return !slices.ContainsFunc(k.needs, isHandler)
-	}
-	return j.speculation == scheduler.SpeculateAlways
-}
-
 // checkSecondStart checks an attempt that starts beside another one.
 func (c *checker) checkSecondStart(k *expectedTask, e *scheduler.Effect) {
 	w, j := c.state.Worker(e.Worker), c.jobs[k.job]
 	switch {
 	case j == nil || k.fold != "" || k.namespace != "" || k.second != nil:
 		c.w.fail("second", "task %s must not have a further attempt beside attempt %d", k.id, k.current.number)
-	case c.state.Level >= askedLevel && j.speculation != scheduler.SpeculateAlways:
+	case j.speculation != scheduler.SpeculateAlways:
 		c.w.fail("second", "task %s gets a second attempt, although its job has not asked", k.id)
 	case e.Worker == k.current.worker:
 		c.w.fail("second", "both attempts of task %s run on %s", k.id, e.Worker)
@@ -201,14 +184,7 @@ func (c *checker) followRace(k *expectedTask, x *scheduler.Complete, b priorStat
 // checkRaces checks after each command that the state has exactly the expected second attempts, and none that it must have ended.
 func (c *checker) checkRaces(cmd scheduler.Command) {
 	_, speculates := cmd.(*scheduler.Speculate)
-	if c.state.Level < speculationLevel {
-		for id := range c.jobs { // the order does not matter
-			if j := c.state.Job(id); speculates || (j != nil && j.TypicalInput() != 0) {
-				c.w.fail("second", "the farm prepares second attempts at level %d, which older nodes cannot follow", c.state.Level)
-			}
-		}
-	}
-	for _, j := range c.jobs { // likewise
+	for _, j := range c.jobs { // the order does not matter
 		for _, id := range j.tasks {
 			if k := c.tasks[id]; k.final == 0 && (k.second != nil || c.state.Task(id).SecondAttempt() != nil) {
 				c.checkRace(k, speculates)
@@ -223,7 +199,7 @@ func (c *checker) checkRace(k *expectedTask, speculates bool) {
 	switch {
 	case a == nil || k.second == nil || a.Attempt != k.second.number || t.Attempt != k.current.number:
 		c.w.fail("second", "task %s has attempt %d and the second attempt %v, want %v and %v", k.id, t.Attempt, a != nil, k.current, k.second)
-	case !c.jobs[k.job].allowsSecond(k):
+	case c.jobs[k.job].speculation != scheduler.SpeculateAlways:
 		c.w.fail("second", "task %s has a second attempt, although its job allows none", k.id)
 	case t.Cancelling:
 		c.w.fail("second", "task %s is being cancelled, but keeps its second attempt", k.id)

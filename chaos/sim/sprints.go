@@ -1,13 +1,11 @@
 package sim
 
 import (
-	"slices"
 	"sync"
 	"time"
 
 	"farm/api"
 	"farm/internal/run/agent/attempts"
-	"farm/internal/work/kinds"
 	"farm/internal/work/wave"
 	"farm/scheduler"
 )
@@ -16,8 +14,6 @@ import (
 // them can be followed at once by a fault. The checks of that loop need not know about sprints.
 
 const (
-	// sprintsLevel is the feature level of the workers that can take part in a sprint.
-	sprintsLevel = 11
 	// piecesPerFault is the number of batches and answers of which one is followed by a fault.
 	piecesPerFault = 20
 	// longCallTime is more than the leader waits for a wave.
@@ -26,12 +22,12 @@ const (
 	handOverTime = 3 * time.Second
 )
 
-// withoutSprints removes a capability in a third of the plans, so that their stretches stay in the log.
-func (p *Plan) withoutSprints(has []string) []string {
-	if !p.steps || p.Seed%3 != 1 {
-		return has
+// preventSprints gives the queue of the loop a limit in a third of the plans, so that their stretches
+// stay in the log. No plan reaches that limit.
+func (d *planner) preventSprints() {
+	if d.plan.Seed%3 == 1 {
+		d.add(Event{Do: doQueue, ID: scheduler.DefaultQueue, Op: opLimit, N: 1000})
 	}
-	return slices.DeleteFunc(has, func(c string) bool { return c == kinds.LevelCapability(sprintsLevel) })
 }
 
 // Answer implements attempts.Outbox.

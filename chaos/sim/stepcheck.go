@@ -86,9 +86,6 @@ func (c *checker) followStepCommand(cmd scheduler.Command, r scheduler.Result) {
 }
 
 func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
-	if c.state.Level < stepsLevel {
-		c.w.fail("replicas", "farm opens step %s at level %d", cmd.ID, c.state.Level)
-	}
 	x := c.steps[cmd.ID]
 	isUnknown := x == nil || x.removed
 	if isUnknown || (x.hasLeftNothing() && !cmd.Resume) {
@@ -160,7 +157,7 @@ func (k *expectedTask) placeInLine() int {
 func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 	c.lastPosition++
 	k := &expectedTask{id: id, namespace: namespace, kind: scheduler.Run, work: w, queue: scheduler.DefaultQueue,
-		position: c.lastPosition, joinsLate: true, step: x, expectedHearing: c.newHearing(false)}
+		position: c.lastPosition, joinsLate: true, step: x}
 	c.addTask(k)
 	x.tasks = append(x.tasks, k)
 }

@@ -14,9 +14,6 @@ import (
 // This file has the plans with steps and loops, and their clients. stepwork.go has the program that
 // they run, and stepcheck.go, loopcheck.go and undocheck.go have the model.
 
-// stepsLevel is the feature level from which the farm knows steps.
-const stepsLevel = 9
-
 // Verbs of events in plans with steps.
 const (
 	doStep   = "step"   // open step ID with N rounds, in one namespace for each letter of NS; Op can be opResume
@@ -44,7 +41,7 @@ func drawSteps(seed uint64) *Plan {
 		d.plan.Slots = append(d.plan.Slots, 1+d.below(3))
 	}
 	d.plan.Task = oneOf(d, time.Millisecond, 20*time.Millisecond, 100*time.Millisecond)
-	d.add(Event{At: oneOf(d, 0, 0, 0, d.at()/4), Do: doRaise, N: scheduler.NewestLevel})
+	d.addRaise()
 	for _, name := range letters("abcdefg") {
 		d.add(Event{Do: doSubmit, ID: "set-" + name, NS: name, Op: opPatch, Arg: "start"})
 	}
@@ -66,6 +63,7 @@ func drawSteps(seed uint64) *Plan {
 	d.addLoopInFullFarm()
 	if seed%2 == 0 {
 		d.addStretchedLoop()
+		d.preventSprints()
 		d.addPlannedEnds()
 	}
 	if seed%4 == 2 {

@@ -5,9 +5,6 @@ import (
 	"farm/scheduler"
 )
 
-// revokedCancelLevel is the feature level from which a task that is being cancelled never returns to the queue.
-const revokedCancelLevel = 5
-
 // isUpToDate reports whether the worker has received all that the leader has to tell it.
 func (l *link) isUpToDate() bool {
 	isOpen := l.session != nil && !l.ended && !l.broken
@@ -41,9 +38,6 @@ func (k *worker) checkStopped() {
 
 // checkRevoked checks that a task does not wait again after the loss of an attempt that should have stopped.
 func (c *checker) checkRevoked(effects []scheduler.Effect) {
-	if c.state.Level < revokedCancelLevel {
-		return
-	}
 	for _, e := range effects {
 		if e.Kind == scheduler.Revoked && e.Task.Cancelling && e.Task.State == scheduler.Queued {
 			c.w.fail("stop", "task %s is being cancelled, but waits for another attempt", e.Task.ID)

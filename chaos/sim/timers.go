@@ -11,9 +11,6 @@ import (
 
 // This file covers tasks that pass their unique key to the next link of their chain.
 
-// timerLevel is the feature level from which keys pass on, transactions stand aside, and a retry ends each wait.
-const timerLevel = 7
-
 // opTick is the operation of a task that submits the next link of its chain with a delay, up to
 // maxDepth. All links have the same unique key.
 const opTick = "tick"
@@ -52,10 +49,7 @@ func (c *checker) losesKey(parent *expectedTask, x *child) bool {
 		return false
 	}
 	h := c.queues.owners[u.Key]
-	if !h.holds(c.clock) {
-		return false
-	}
-	if passes := h.task == parent && c.state.Level >= timerLevel; passes {
+	if !h.holds(c.clock) || h.task == parent { // a parent passes its key on
 		return false
 	}
 	if c.state.Task(x.id) != nil {

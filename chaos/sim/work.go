@@ -219,16 +219,14 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 
 // retryCommand returns the command of a retry event. A failed task is replaced by one that
 // succeeds. A successful task is only folded.
-func (e *Event) retryCommand(end scheduler.TaskState, level uint64) *scheduler.Replace {
+func (e *Event) retryCommand(end scheduler.TaskState) *scheduler.Replace {
 	c := &scheduler.Replace{Job: e.ID, Round: uint64(e.N), Task: e.Arg, Last: true}
 	if end == scheduler.Succeeded {
 		return c
 	}
 	it := scheduler.Replacement{ID: fmt.Sprintf("%s/r%d", e.Arg, e.N), Body: work{op: opAppend}.body()}
 	c.Items = []scheduler.Replacement{it}
-	if level >= scheduler.ContinuedRetries {
-		c.Checkpoints = []uint32{0}
-	}
+	c.Checkpoints = []uint32{0}
 	return c
 }
 

@@ -376,6 +376,7 @@ func (w *world) start() {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
 	}
 	w.append(record{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
+	w.raiseToFloor()
 	if w.plan.objects {
 		w.prepareObjects()
 	}

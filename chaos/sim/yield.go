@@ -15,9 +15,6 @@ import (
 // this operation counts inputs instead of tasks.
 const opBatch = "batch"
 
-// keptPlaces is the level from which parts keep the priority and the place of their batch.
-const keptPlaces = 10
-
 // makeBatch gives the submission of a map's task its inputs.
 func (e *Event) makeBatch(c *scheduler.Submit) {
 	first, _ := mapPosition(e.ID, e.Job)
@@ -65,7 +62,7 @@ func (c *checker) followBatch(k *expectedTask, x *scheduler.Complete) {
 		if c.state.Task(id) == nil {
 			break
 		}
-		if got := c.state.Task(id).Priority; got != t.Priority && c.state.Level >= keptPlaces {
+		if got := c.state.Task(id).Priority; got != t.Priority {
 			c.w.fail("job", "part %s has the priority %d, and its batch %d", id, got, t.Priority)
 		}
 		body := c.state.Task(id).ReadBody()
