@@ -192,7 +192,7 @@ func (j *clientJob) run(ctx context.Context, through jobInterface, kills int, r 
 	var id, gate string
 	err = j.await(ctx, "the job has tasks", func() bool {
 		id, gate = through.find(ctx, j)
-		job, err := j.farm().Job(ctx, id)
+		job, err := j.farm().JobHandle(id).Get(ctx)
 		return id != "" && err == nil && job.Total > 0
 	})
 	for kill := 0; kill < kills && err == nil; kill++ {
@@ -213,7 +213,7 @@ func (j *clientJob) run(ctx context.Context, through jobInterface, kills int, r 
 	if outcome, delivered, err = through.finish(ctx, j); err != nil {
 		return "", "", err
 	}
-	job, err := j.farm().Job(ctx, id)
+	job, err := j.farm().JobHandle(id).Get(ctx)
 	if err == nil && (job.Finished.IsZero() || job.State == "cancelled" || job.Inputs != uint64(j.Inputs)) {
 		j.x.violate(promiseOutcome, "the client has not continued job %s to its end: %+v", id, job)
 	}
@@ -226,7 +226,7 @@ func (j *clientJob) moveGate(ctx context.Context, id, gate string, to int) error
 		return err
 	}
 	return j.await(ctx, "the job has more results", func() bool {
-		job, err := j.farm().Job(ctx, id)
+		job, err := j.farm().JobHandle(id).Get(ctx)
 		return err == nil && job.Done >= uint64(to)*6/10
 	})
 }
@@ -270,12 +270,12 @@ func (namedJobs) finish(ctx context.Context, j *clientJob) (outcome, delivered s
 func (j *clientJob) outcomeInFarm(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
-	job, err := j.farm().WaitJob(ctx, j.name)
+	job, err := j.farm().JobHandle(j.name).Wait(ctx)
 	if err != nil {
 		return "", err
 	}
 	var results []string
-	for value, err := range j.farm().JobResults(ctx, j.name) {
+	for value, err := range j.farm().JobHandle(j.name).Results(ctx) {
 		if _, failed := errors.AsType[*tasks.InputError](err); failed {
 			value = []byte("null")
 		} else if err != nil {

@@ -166,7 +166,7 @@ func (j *fileJob) await(ctx context.Context, what string, holds func(*tasks.Job)
 	reached := false
 	err = j.x.waitUntil(ctx, what, func() bool {
 		ended := j.client.hasExited()
-		now, err := j.x.load.clients[0].Job(ctx, j.id)
+		now, err := j.x.load.clients[0].JobHandle(j.id).Get(ctx)
 		job, reached = now, err == nil && holds(now)
 		return reached || ended
 	})
@@ -329,7 +329,7 @@ func (j *fileJob) checkResults(ctx context.Context) (*tasks.Job, error) {
 	if code, _ := j.client.exitStatus(); code != 0 {
 		return nil, j.clientError()
 	}
-	job, err := cl.WaitJob(ctx, j.id)
+	job, err := cl.JobHandle(j.id).Wait(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -61,8 +61,8 @@ func serve(ctx context.Context, name string, addrs []string) error {
 	}
 	defer c.Close()
 	mux := tasks.NewMux()
-	tasks.Handle(mux, handlerName, handle)
-	tasks.Handle(mux, transferHandler, handleTransfer)
+	tasks.Declare[handlerInput, int](handlerName, tasks.Task{}).Handle(mux, handle)
+	tasks.Declare[transferOrder, []Account](transferHandler, tasks.Task{}).Handle(mux, handleTransfer)
 	return c.Serve(ctx, mux, tasks.WorkerOptions{Name: name, Slots: workerSlots, DrainTimeout: time.Second})
 }
 

@@ -115,7 +115,7 @@ func (j *largeJob) run(ctx context.Context, cl *tasks.Client) error {
 	if _, err := cl.Map(spec, tasks.Values(j.inputs)).Submit(ctx); err != nil {
 		return err
 	}
-	job, err := cl.WaitJob(ctx, j.id)
+	job, err := cl.JobHandle(j.id).Wait(ctx)
 	if err == nil && job.State != "succeeded" {
 		return fmt.Errorf("it has not succeeded: %+v", job)
 	}

@@ -128,7 +128,7 @@ func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err er
 
 // compare compares the result with the result of one process.
 func (l *loopRun) compare(ctx context.Context, p loopProgram) error {
-	got, err := tasks.Gather[float64](ctx, l.group, "X")
+	got, err := tasks.DeclareVar[[]float64]("X").Gather(ctx, l.group)
 	if err != nil {
 		return err
 	}

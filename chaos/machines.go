@@ -41,11 +41,8 @@ func (c *cluster) startMachines(ctx context.Context) error {
 	defer cl.Close()
 	limited, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
-	var token string
-	if poll(limited, func() (bool, error) { // a new farm needs a moment to raise its feature level
-		token, _, err = cl.CreateToken(limited, tasks.TokenOptions{Role: tasks.RoleWorker})
-		return err == nil, nil
-	}) != nil {
+	token, _, err := cl.CreateToken(limited, tasks.TokenOptions{Role: tasks.RoleWorker})
+	if err != nil {
 		return fmt.Errorf("create the token of the machines: %w", err)
 	}
 	if err := os.WriteFile(c.machineTokenPath(), []byte(token), 0o600); err != nil {

@@ -196,7 +196,7 @@ func (x *run) checkFoldedMap(ctx context.Context, id string) error {
 	limited, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
 	cl := x.load.clients[0]
-	if j, err := cl.WaitJob(limited, id); err != nil || j.State != "succeeded" {
+	if j, err := cl.JobHandle(id).Wait(limited); err != nil || j.State != "succeeded" {
 		x.violate(promiseLive, "job %s did not succeed: %+v, %v", id, j, err)
 		return ctx.Err()
 	}

@@ -189,7 +189,7 @@ func (l *load) converse(ctx context.Context, c *tasks.Client, send *Op) {
 func (l *load) pullLedger(ctx context.Context, c *tasks.Client, o *Op) {
 	l.history.call(o)
 	var err error
-	o.Seen, err = tasks.Pull[Account](ctx, c.View(accountNames(o.Namespace, o.Accounts)...), "Account")
+	o.Seen, err = tasks.DeclareVar[Account]("Account").Pull(ctx, c.View(accountNames(o.Namespace, o.Accounts)...))
 	l.answer(o, err, nil)
 }
 

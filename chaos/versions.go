@@ -78,18 +78,11 @@ func upgradeAndReturn(ctx context.Context, x *run, r *rand.Rand) (string, error)
 	return fmt.Sprintf("all nodes ran %v, and run %v again", heldBuild, releasedBuild), nil
 }
 
-// finishUpgrade upgrades all nodes for good. If this build has a higher feature level, the release must
-// then refuse the data of a node, and leave it usable.
+// finishUpgrade upgrades all nodes for good. The feature level then rises, so the release must
+// refuse the data of a node, and leave it usable.
 func finishUpgrade(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := x.changeBuild(ctx, currentBuild, x.cluster.members()...); err != nil {
 		return "", err
-	}
-	supported, err := x.supportedLevel(ctx)
-	if err != nil {
-		return "", err
-	}
-	if supported == uint64(released.Last.Level) {
-		return fmt.Sprintf("all nodes run %v, which has the level of %v", currentBuild, releasedBuild), nil
 	}
 	n, err := x.cluster.follower(ctx, r.IntN)
 	if err != nil {
@@ -116,18 +109,6 @@ func finishUpgrade(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	}
 	n.build = currentBuild
 	return fmt.Sprintf("the level has risen, and %v refuses the data of %s", releasedBuild, n.id), x.cluster.spawn(n)
-}
-
-// supportedLevel returns the highest feature level that a node supports.
-func (x *run) supportedLevel(ctx context.Context) (level uint64, err error) {
-	err = x.waitUntil(ctx, "a node reports its feature level", func() bool {
-		s, _ := x.cluster.status(ctx, x.cluster.members()[0]) // a node without an answer is asked again
-		for _, n := range s.GetNodes() {
-			level = max(level, n.GetLevel())
-		}
-		return level > 0
-	})
-	return level, err
 }
 
 // changeBuild takes nodes to a build one by one. Clients must be served after each step.

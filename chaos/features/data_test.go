@@ -19,7 +19,7 @@ func views() feature {
 	return feature{
 		name: "push, pull, exec on many",
 		before: func(f *farm) {
-			f.must(f.View(names...).Push(f.ctx, "n", 0))
+			f.must(tasks.DeclareVar[int]("n").Push(f.ctx, f.View(names...), 0))
 			f.must(f.Namespace("other").Set(f.ctx, "text", "none"))
 		},
 		during: func(f *farm) {
@@ -29,11 +29,11 @@ func views() feature {
 			if !errors.As(err, &failed) || len(failed.Failed) != 1 || failed.Failed[0].Namespace != "other" || len(list) != 5 {
 				f.t.Errorf("exec on five namespaces must fail in one of them: %v", err)
 			}
-			f.must(v.Push(f.ctx, "k", 7))
+			f.must(tasks.DeclareVar[int]("k").Push(f.ctx, v, 7))
 		},
 		after: func(f *farm) {
 			for key, want := range map[string]int{"n": 1, "k": 7} {
-				if got, err := tasks.Pull[int](f.ctx, f.View(names...), key); err != nil || !slices.Equal(got, []int{want, want, want, want}) {
+				if got, err := tasks.DeclareVar[int](key).Pull(f.ctx, f.View(names...)); err != nil || !slices.Equal(got, []int{want, want, want, want}) {
 					f.t.Errorf("%s is %v, want %d in each; %v", key, got, want, err)
 				}
 			}
@@ -48,18 +48,18 @@ func sequences() feature {
 	return feature{
 		name: "scatter and gather",
 		during: func(f *farm) {
-			f.must(tasks.Scatter(f.ctx, f.View("s0", "s1", "s2", "s3"), "list", even))
-			f.must(tasks.Scatter(f.ctx, f.View("s0", "s1", "s2", "s3"), "few", few))
+			f.must(tasks.DeclareVar[[]int]("list").Scatter(f.ctx, f.View("s0", "s1", "s2", "s3"), even))
+			f.must(tasks.DeclareVar[[]int]("few").Scatter(f.ctx, f.View("s0", "s1", "s2", "s3"), few))
 		},
 		after: func(f *farm) {
 			v, err := f.Select(f.ctx, "s{0..3}")
 			f.must(err)
 			for key, want := range map[string][]int{"list": even, "few": few} {
-				if got, err := tasks.Gather[int](f.ctx, v, key); err != nil || !slices.Equal(got, want) {
+				if got, err := tasks.DeclareVar[[]int](key).Gather(f.ctx, v); err != nil || !slices.Equal(got, want) {
 					f.t.Errorf("gathered %v, scattered %v; %v", got, want, err)
 				}
 			}
-			lists, err := tasks.Pull[[]int](f.ctx, v, "list")
+			lists, err := tasks.DeclareVar[[]int]("list").Pull(f.ctx, v)
 			f.must(err)
 			if fmt.Sprint(lists) != "[[1 2 3] [4 5 6] [7 8] [9 10]]" {
 				f.t.Errorf("the list was divided into %v", lists)
@@ -92,12 +92,12 @@ func jobs() feature {
 			other, _ = open(f, handlerTask("gate", tasks.Task{}), 6)
 		},
 		during: func(f *farm) {
-			_, err := f.CancelJob(f.ctx, stopped)
+			_, err := f.JobHandle(stopped).Cancel(f.ctx)
 			f.must(err)
 		},
 		after: func(f *farm) {
 			c := f.dial()
-			if j, err := c.WaitJob(f.ctx, stopped); err != nil || j.State != "cancelled" || j.Failed != 6 {
+			if j, err := c.JobHandle(stopped).Wait(f.ctx); err != nil || j.State != "cancelled" || j.Failed != 6 {
 				f.t.Errorf("%+v, %v", j, err)
 			}
 			for _, id := range held {

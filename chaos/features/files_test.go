@@ -42,7 +42,7 @@ func TestProgramsAndCommands(t *testing.T) {
 	}
 	defer c.Close()
 	f := programFarm{c, ctx}
-	for s := (&tasks.Status{}); s.Level < 3 || len(s.Workers) == 0 || s.Workers[0].Arch == ""; time.Sleep(10 * time.Millisecond) {
+	for s := (&tasks.Status{}); len(s.Workers) == 0 || s.Workers[0].Arch == ""; time.Sleep(10 * time.Millisecond) {
 		s = must(c.Status(ctx))(t)
 	}
 	t.Run("command", f.testCommand)
@@ -161,7 +161,7 @@ func (f programFarm) testMapWithFiles(t *testing.T) {
 		expectFile(t, folder, "in/b c.copy", "22")
 		expectFile(t, folder, "large.copy", large)
 	}
-	job := must(f.Job(f.ctx, spec.ID))(t)
+	job := must(f.JobHandle(spec.ID).Get(f.ctx))(t)
 	if job.Kind != "command" || !job.KeepFiles || !strings.Contains(job.Command, "cp {} {}.copy") || f.Transfers().SavedFiles != sent+3 {
 		t.Errorf("%+v, %+v", job, f.Transfers())
 	}
@@ -195,8 +195,8 @@ func (f programFarm) testFailures(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(out, "2")); err == nil {
 		t.Error("the file of a failed input has arrived")
 	}
-	must(f.WaitJob(f.ctx, spec.ID))(t)
-	must(f.RetryJob(f.ctx, spec.ID))(t)
+	must(f.JobHandle(spec.ID).Wait(f.ctx))(t)
+	must(f.JobHandle(spec.ID).Retry(f.ctx))(t)
 	expectSummary(t, f.JobResultsWith(f.ctx, spec.ID, tasks.ResultOptions{OutDir: out}), `1="" 2="" 3=""`)
 	expectFile(t, out, "2", "flaky.1/r1 7")
 
@@ -276,7 +276,7 @@ func (f programFarm) testProgram(t *testing.T) {
 	}
 	run := f.Map(tasks.Map{Program: program, Call: "Scale", FoldNamespace: "sum", FoldCall: "Add", Files: map[string][]byte{"unused": nil}}, tasks.Values([][2]int{{1, 2}, {3, 4}}))
 	expectSummary(t, run.ResultsWith(f.ctx, tasks.ResultOptions{}), "[1,2]=20 [3,4]=120")
-	if sum, job := must(run.Fold(f.ctx))(t), must(f.Job(f.ctx, run.ID))(t); string(sum.Value) != "140" || job.Parameters != "n,by" || job.ProgramBytes != program.Size() {
+	if sum, job := must(run.Fold(f.ctx))(t), must(f.JobHandle(run.ID).Get(f.ctx))(t); string(sum.Value) != "140" || job.Parameters != "n,by" || job.ProgramBytes != program.Size() {
 		t.Errorf("the fold has %s in %+v", sum.Value, job)
 	}
 	out := t.TempDir()

@@ -25,6 +25,9 @@ const (
 
 // register registers the handlers that the tests call.
 func register(f *farm) {
+	handle := func(name string, fn func(context.Context, int) (int, error), options ...tasks.HandlerOption) {
+		tasks.Declare[int, int](name, tasks.Task{}).Handle(f.mux, fn, options...)
+	}
 	none := func(context.Context, int) (int, error) { return 0, nil }
 	// reports returns a handler that waits until the leader was killed. The next leader must
 	// receive its outcome.
@@ -42,40 +45,40 @@ func register(f *farm) {
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
-	tasks.Handle(f.mux, "nothing", none)
-	tasks.Handle(f.mux, "gate", reports(func() error { return nil }))
-	tasks.Handle(f.mux, "gate-no", reports(func() error { return errors.New("no") }))
-	tasks.Handle(f.mux, "never-again", reports(func() error { return tasks.DoNotRetry(errors.New("no use")) }))
-	tasks.Handle(f.mux, "forever", wait)
-	tasks.Handle(f.mux, "mute", wait, tasks.StuckAfter(silentTime))
-	tasks.Handle(f.mux, "third-time", func(ctx context.Context, _ int) (int, error) {
+	handle("nothing", none)
+	handle("gate", reports(func() error { return nil }))
+	handle("gate-no", reports(func() error { return errors.New("no") }))
+	handle("never-again", reports(func() error { return tasks.DoNotRetry(errors.New("no use")) }))
+	handle("forever", wait)
+	handle("mute", wait, tasks.StuckAfter(silentTime))
+	handle("third-time", func(ctx context.Context, _ int) (int, error) {
 		if tasks.FromContext(ctx).Number < 3 {
 			return 0, errors.New("not yet")
 		}
 		return 0, nil
 	})
-	tasks.Handle(f.mux, "nap", func(ctx context.Context, _ int) (int, error) { return 0, sleep(ctx, 50*time.Millisecond) })
-	tasks.Handle(f.mux, "until-cancelled", func(ctx context.Context, _ int) (int, error) {
+	handle("nap", func(ctx context.Context, _ int) (int, error) { return 0, sleep(ctx, 50*time.Millisecond) })
+	handle("until-cancelled", func(ctx context.Context, _ int) (int, error) {
 		a := tasks.FromContext(ctx)
 		a.Progress(0, 0, "begun")
 		<-ctx.Done()
 		a.Log("%v", context.Cause(ctx))
 		return 0, context.Cause(ctx)
 	})
-	tasks.Handle(f.mux, "snooze", func(ctx context.Context, _ int) (int, error) {
+	handle("snooze", func(ctx context.Context, _ int) (int, error) {
 		if tasks.FromContext(ctx).Number > 1 {
 			return 0, nil
 		}
 		snoozed.Store(time.Now().UnixNano())
 		return 0, tasks.Snooze(snoozeTime)
 	})
-	tasks.Handle(f.mux, "snooze-gate", func(ctx context.Context, _ int) (int, error) {
+	handle("snooze-gate", func(ctx context.Context, _ int) (int, error) {
 		if tasks.FromContext(ctx).Number > 1 {
 			return 0, nil
 		}
 		return reports(func() error { return tasks.Snooze(snoozeTime) })(ctx, 0)
 	})
-	tasks.Handle(f.mux, "progress", func(ctx context.Context, _ int) (int, error) {
+	handle("progress", func(ctx context.Context, _ int) (int, error) {
 		for k := int64(1); ; k++ {
 			tasks.FromContext(ctx).Progress(k, 0, "")
 			progress.Store(k)
@@ -89,7 +92,7 @@ func register(f *farm) {
 			}
 		}
 	})
-	tasks.Handle(f.mux, "beats", func(ctx context.Context, _ int) (int, error) {
+	handle("beats", func(ctx context.Context, _ int) (int, error) {
 		for begun := time.Now(); time.Since(begun) < beatingTime; {
 			tasks.FromContext(ctx).Beat()
 			if err := sleep(ctx, 20*time.Millisecond); err != nil {
