@@ -1,7 +1,7 @@
 // Package mutate builds farm with deliberate faults, without changing the checkout.
 //
-// Compiling farm for each fault would take hours. So all faults inside functions are compiled together, each
-// behind a switch, and the linker turns one of them on. A fault that changes a declaration is compiled alone.
+// Compiling farm for each fault would take long. So all faults are compiled together, each behind a
+// switch, and the linker turns one of them on. A fault can therefore change only the bodies of functions.
 package mutate
 
 import (
@@ -15,15 +15,56 @@ import (
 	"strings"
 )
 
+// switchName is the variable of a package in which the linker puts the number of a fault.
+const switchName = "chosenFault"
+
 // Edit replaces text that occurs exactly once in a file. The name of the file is relative to the checkout.
 type Edit struct{ File, Old, New string }
 
-// Apply returns the contents of the edited files by name.
-func Apply(root string, edits []Edit) (map[string]string, error) {
+// Combination is the source of farm with many faults, each behind a switch.
+type Combination struct {
+	root   string
+	files  map[string]*sourceFile
+	faults [][]Edit
+}
+
+// New returns a combination without faults for the checkout in the folder root.
+func New(root string) *Combination {
+	return &Combination{root: root, files: map[string]*sourceFile{}}
+}
+
+// Add adds a fault. The first fault has the number 0.
+func (c *Combination) Add(edits []Edit) error {
+	edited, err := c.apply(edits)
+	if err != nil {
+		return err
+	}
+	for name, text := range edited {
+		original, err := c.file(name)
+		if err != nil {
+			return err
+		}
+		faulty, err := parse(name, text)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(original.between, faulty.between) {
+			return fmt.Errorf("the fault changes %s outside the bodies of functions", name)
+		}
+		for i, f := range faulty.functions {
+			original.functions[i].addFault(len(c.faults), f.body)
+		}
+	}
+	c.faults = append(c.faults, edits)
+	return nil
+}
+
+// apply returns the contents of the edited files by name.
+func (c *Combination) apply(edits []Edit) (map[string]string, error) {
 	files := map[string]string{}
 	for _, e := range edits {
 		if _, ok := files[e.File]; !ok {
-			text, err := os.ReadFile(filepath.Join(root, e.File))
+			text, err := os.ReadFile(filepath.Join(c.root, e.File))
 			if err != nil {
 				return nil, err
 			}
@@ -37,54 +78,59 @@ func Apply(root string, edits []Edit) (map[string]string, error) {
 	return files, nil
 }
 
-// Flags returns, for each fault, the flags with which "go build" and "go test" include it.
-// They refer to files that it writes to the folder dir.
-func Flags(root, dir string, faults [][]Edit) ([][]string, error) {
-	root, err := filepath.Abs(root)
+func (c *Combination) file(name string) (*sourceFile, error) {
+	if f := c.files[name]; f != nil {
+		return f, nil
+	}
+	text, err := os.ReadFile(filepath.Join(c.root, name))
 	if err != nil {
 		return nil, err
 	}
-	combined := combination{root: root, files: map[string]*sourceFile{}}
-	shared := filepath.Join(dir, "shared")
-	flags := make([][]string, len(faults))
-	for i, edits := range faults {
-		files, err := Apply(root, edits)
-		if err != nil {
-			return nil, err
-		}
-		added, err := combined.add(i, files)
-		if err != nil {
-			return nil, err
-		}
-		overlay, link := shared, "-ldflags=-s -w"
-		if added {
-			for _, name := range slices.Sorted(maps.Keys(files)) {
-				link += fmt.Sprintf(" -X farm/%s.%s=%d", path.Dir(name), switchName, i)
-			}
-		} else {
-			overlay = filepath.Join(dir, fmt.Sprint("fault", i))
-			if err := writeOverlay(overlay, root, files); err != nil {
-				return nil, err
-			}
-		}
-		flags[i] = []string{"-overlay=" + overlay, link}
-	}
-	return flags, writeOverlay(shared, root, combined.texts())
+	c.files[name], err = parse(name, string(text))
+	return c.files[name], err
 }
 
-// writeOverlay writes a file for the flag -overlay of the go command, and the source files beside it.
-func writeOverlay(overlay, root string, files map[string]string) error {
+// Files returns the contents of the files with faults by name. One file of each package declares the switch.
+func (c *Combination) Files() map[string]string {
+	texts, hasSwitch := map[string]string{}, map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(c.files)) {
+		texts[name] = c.files[name].text()
+		if folder := path.Dir(name); !hasSwitch[folder] {
+			hasSwitch[folder] = true
+			texts[name] += fmt.Sprintf("\nvar %s string\n", switchName)
+		}
+	}
+	return texts
+}
+
+// WriteOverlay writes the files with faults to the folder dir, and returns the value for the flag
+// -overlay of the go command.
+func (c *Combination) WriteOverlay(dir string) (string, error) {
+	root, err := filepath.Abs(c.root)
+	if err != nil {
+		return "", err
+	}
 	replace := map[string]string{}
-	for name, text := range files {
-		written := overlay + "-" + strings.ReplaceAll(name, "/", "-")
+	for name, text := range c.Files() {
+		written := filepath.Join(dir, strings.ReplaceAll(name, "/", "-"))
 		if err := os.WriteFile(written, []byte(text), 0o600); err != nil {
-			return err
+			return "", err
 		}
 		replace[filepath.Join(root, name)] = written
 	}
 	list, err := json.Marshal(struct{ Replace map[string]string }{replace})
 	if err != nil {
-		return err
+		return "", err
 	}
-	return os.WriteFile(overlay, list, 0o600)
+	overlay := filepath.Join(dir, "overlay.json")
+	return overlay, os.WriteFile(overlay, list, 0o600)
+}
+
+// LinkerFlag returns the flag of the go command that turns on the fault with a number.
+func (c *Combination) LinkerFlag(fault int) string {
+	words := []string{"-ldflags=-s -w"}
+	for _, e := range c.faults[fault] {
+		words = append(words, fmt.Sprintf("-X farm/%s.%s=%d", path.Dir(e.File), switchName, fault))
+	}
+	return strings.Join(words, " ")
 }

@@ -3,6 +3,7 @@ package mutate_test
 import (
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -23,7 +24,10 @@ func Sum(x int) (sum int) {
 func Print(x int) { print(x) }
 `
 
-func TestEachBuildHasOnlyItsFault(t *testing.T) {
+func edit(from, to string) mutate.Edit { return mutate.Edit{File: "sums/sums.go", Old: from, New: to} }
+
+// newCheckout returns the folder of a module that prints a sum.
+func newCheckout(t *testing.T) string {
 	root := t.TempDir()
 	err := os.CopyFS(root, fstest.MapFS{
 		"go.mod":       {Data: []byte("module farm\n")},
@@ -33,24 +37,43 @@ func TestEachBuildHasOnlyItsFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	edit := func(from, to string) mutate.Edit { return mutate.Edit{File: "sums/sums.go", Old: from, New: to} }
-	flags, err := mutate.Flags(root, t.TempDir(), [][]mutate.Edit{
+	return root
+}
+
+func TestEachBuildHasOnlyItsFault(t *testing.T) {
+	root := newCheckout(t)
+	faults := mutate.New(root)
+	for _, edits := range [][]mutate.Edit{
 		{},
 		{edit("x + step", "x - step")},
 		{edit("*= 10", "*= 100"), edit("print(x)", "print(-x)")},
-		{edit("start = 1", "start = 2"), edit("x + step", "x * step")},
-	})
+	} {
+		if err := faults.Add(edits); err != nil {
+			t.Fatal(err)
+		}
+	}
+	overlay, err := faults.WriteOverlay(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{"70", "30", "-700", "100"} {
-		run := exec.CommandContext(t.Context(), "go", "run", flags[i][0], flags[i][1], ".")
+	for i, want := range []string{"70", "30", "-700"} {
+		run := exec.CommandContext(t.Context(), "go", "run", "-overlay", overlay, faults.LinkerFlag(i), ".")
 		run.Dir = root
 		if got, err := run.CombinedOutput(); string(got) != want {
 			t.Errorf("fault %d printed %q (%v), want %q", i, got, err, want)
 		}
 	}
-	if flags[1][0] != flags[2][0] {
-		t.Errorf("faults inside functions are compiled separately: %q", flags)
+}
+
+func TestUnfitEditsAreRefused(t *testing.T) {
+	faults := mutate.New(newCheckout(t))
+	for want, e := range map[string]mutate.Edit{
+		"occurs 0 times":     edit("x * step", ""),
+		"occurs 2 times":     edit("x int", ""),
+		"outside the bodies": edit("start = 1", "start = 2"),
+	} {
+		if err := faults.Add([]mutate.Edit{e}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got the error %v, want %q", e, err, want)
+		}
 	}
 }

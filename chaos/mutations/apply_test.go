@@ -1,4 +1,4 @@
-package main
+package mutations
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,24 +21,82 @@ import (
 	"farm/internal/dev/mutate"
 )
 
-// TestMutationsApply checks that every mutation fits the source, and that the changed packages have
-// no type errors with all of them together.
-func TestMutationsApply(t *testing.T) {
-	t.Chdir("../..")
-	edits := faults()
-	for i, m := range mutations {
-		if _, ok := chaos.Find(m.scenario); !ok && m.test == "" {
-			t.Errorf("%s: there is no scenario %q", m.name, m.scenario)
+// root is the folder of the checkout.
+const root = "../.."
+
+const (
+	promiseCount = 15
+	minMutations = 2 // of each promise
+)
+
+func TestEachPromiseHasMutations(t *testing.T) {
+	if len(promises) != promiseCount {
+		t.Errorf("the table has %d promises, want %d", len(promises), promiseCount)
+	}
+	for _, p := range promises {
+		if len(p.mutations) < minMutations {
+			t.Errorf("the promise %q has %d mutations, want at least %d", p.name, len(p.mutations), minMutations)
 		}
-		if _, err := mutate.Apply(".", edits[i]); err != nil {
+		for _, m := range p.mutations {
+			if !m.hasCatcher() {
+				t.Errorf("%s: %+v does not exist", m.name, m.caughtBy)
+			}
+		}
+	}
+}
+
+// hasCatcher reports whether the histories, the test or the scenario of a mutation exist.
+func (m mutation) hasCatcher() bool {
+	switch c := m.caughtBy.(type) {
+	case simulation:
+		_, err := os.Stat(path.Join(root, c.transcript()))
+		return c.isGenerated() || err == nil
+	case test:
+		files, _ := filepath.Glob(path.Join(root, c.folder, "*_test.go")) // the pattern is valid
+		return slices.ContainsFunc(files, func(name string) bool {
+			text, err := os.ReadFile(name)
+			return err == nil && bytes.Contains(text, []byte("\nfunc "+c.name+"("))
+		})
+	case scenario:
+		_, exists := chaos.Find(c.name)
+		return exists
+	}
+	return false
+}
+
+func (s simulation) isGenerated() bool {
+	return slices.Contains([]string{tasks, objects, steps}, s.histories)
+}
+
+// transcript returns the path of the transcript in the checkout.
+func (s simulation) transcript() string { return path.Join("chaos/sim/testdata", s.histories) }
+
+// TestMutationsApply checks that each mutation fits the source, and causes no type error.
+func TestMutationsApply(t *testing.T) {
+	_, faults := combine(t)
+	t.Chdir(root)
+	checkTypes(t, faults.Files())
+}
+
+// combine returns all mutations, and the source that has them in the same order.
+func combine(t *testing.T) (all []mutation, faults *mutate.Combination) {
+	faults = mutate.New(root)
+	for _, p := range promises {
+		all = append(all, p.mutations...)
+	}
+	for _, m := range all {
+		var edits []mutate.Edit
+		for _, e := range m.edits {
+			edits = append(edits, mutate.Edit(e))
+		}
+		if err := faults.Add(edits); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
 	}
-	mutated, err := mutate.Apply(".", slices.Concat(edits...))
-	if err != nil {
-		t.Fatal(err)
+	if t.Failed() {
+		t.FailNow()
 	}
-	checkTypes(t, mutated)
+	return all, faults
 }
 
 // listedPackage is a package in the output of "go list".

@@ -1,0 +1,213 @@
+package mutations
+
+import "farm/internal/dev/mutate"
+
+// promise is a promise of farm with the faults that break it.
+type promise struct {
+	name      string
+	mutations []mutation
+}
+
+// mutation is a deliberate fault in farm.
+type mutation struct {
+	name     string
+	fault    string
+	caughtBy any // a simulation, a test or a scenario
+	edits    []edit
+}
+
+// edit is a local type, so that its literals need no field names.
+type edit mutate.Edit
+
+// simulation catches a fault with a check of package sim.
+type simulation struct {
+	histories string // a kind of generated histories, or the name of a transcript
+	checks    string // regular expression for the names of the checks that may report the fault
+}
+
+// The kinds of generated histories.
+const (
+	tasks   = "tasks"
+	objects = "objects"
+	steps   = "steps"
+)
+
+// test catches a fault by failing.
+type test struct{ folder, name string }
+
+// scenario catches a fault on real nodes, with "farm chaos".
+type scenario struct {
+	name    string
+	report  string // regular expression for the broken promise that the report must name
+	minutes int    // minimum duration; 0 means each fault once
+}
+
+// acceptAnyAttempt lets a report pass if any attempt of its task is running.
+var acceptAnyAttempt = edit{"scheduler/task_attempt.go",
+	"t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {",
+	"t.State != Running {"}
+
+var promises = []promise{
+	{"durable", []mutation{
+		{"early-cut", "the log is deleted before the state is on disk", simulation{tasks, "disk"}, []edit{
+			{"fsm/snapshots.go", "s.m.flushes.wait(context.Background(), s.generation); err != nil {\n\t\treturn err\n\t}\n\tfailpoint.Here(\"snapshot.write\")",
+				"error(nil); err != nil {\n\t\treturn err\n\t}\n\tfailpoint.Here(\"snapshot.write\")"},
+			{"fsm/snapshots.go", "return m.flush(context.Background())\n}\n\nfunc (p *position) applyClaim", "return nil\n}\n\nfunc (p *position) applyClaim"},
+		}},
+		{"unsynced-chunk", "a chunk gets its name before its bytes are on disk", test{"internal/chunk/chunkdir", "TestChunksSurviveEveryCrash"}, []edit{
+			{"internal/chunk/chunkdir/chunkdir.go", "f.Sync(), f.Close())", "f.Close())"},
+		}},
+		{"early-ack", "farm acknowledges a task before its commit", scenario{name: "partitions", report: "durable"}, []edit{
+			{"replica/internal/service/submit.go", "\t\treturn\n\t}\n\tn.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n",
+				"\t\treturn\n\t}\n\tn.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n" +
+					"\tn.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n\t\tif true {\n\t\t\treturn\n\t\t}\n"},
+		}},
+	}},
+	{"exactly once inside farm", []mutation{
+		{"fence", "farm accepts the report of a replaced attempt", simulation{tasks, "fence"}, []edit{acceptAnyAttempt}},
+		{"split-store", "each member of a loop commits its own store", simulation{steps, "stretch"}, []edit{
+			{"scheduler/steps_stretch_store.go", "s.retention.observer.Reported(t, c)",
+				"s.steps.takeStaged(x, x.positions[t.Namespace], s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(t.Namespace), t, c) })"},
+		}},
+		{"zombie", "a replaced attempt goes on, and its changes commit", scenario{name: "zombies", report: "exactly once"}, []edit{
+			acceptAnyAttempt,
+			{"scheduler/task_attempt.go", "n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.tasks[0] != t)"},
+			{"replica/leases/leases.go", `x.revoke(a.Task, a.Number, "")`, "_ = a"},
+		}},
+	}},
+	{"transactional", []mutation{
+		{"half-commit", "a transaction commits only its first write", simulation{tasks, "money|serial"}, []edit{
+			{"scheduler/transaction_access.go", "!w.Delta.Empty() {", "i == 0 {"},
+		}},
+		{"failed-submits", "farm accepts the submissions of a failed attempt", simulation{tasks, "once|durable"}, []edit{
+			{"scheduler/task_attempt.go", "f := decodeFailure(c.Cause)",
+				"for _, x := range c.Submits {\nif s.Task(x.ID) == nil {\ns.createTask(x, t, t.By)\n}\n}\nf := decodeFailure(c.Cause)"},
+		}},
+		{"failed-write", "the writes of a failed cell stay in memory", test{"namespace/value/internal/track", "TestGeneratedHistories"}, []edit{
+			{"namespace/value/internal/track/tracker.go", "if len(r.patch) > 0 ||", "if false ||"},
+		}},
+	}},
+	{"serial namespaces, parallel farm", []mutation{
+		{"unchecked-reads", "a commit does not validate its reads", simulation{tasks, "serial"}, []edit{
+			{"scheduler/transaction_access.go", "return d.outdated(a.Reads)", `return ""`},
+		}},
+		{"overtaking", "a transaction writes without a place in the line", simulation{tasks, "line"}, []edit{
+			{"scheduler/transaction_access.go", "first != nil && first != t {", "first != nil && false {"},
+		}},
+		{"busy-slot", "the slot of a namespace does not become free", simulation{tasks, "slots"}, []edit{
+			{"scheduler/task_life.go", "shared = n.running > 0", "shared = true"},
+		}},
+	}},
+	{"faithful restore", []mutation{
+		{"split-pointer", "a pointer into an object gets a copy of its target", test{"namespace/value/internal/codec", "TestRandomGraphs"}, []edit{
+			{"namespace/value/internal/codec/region.go", "!r.isInner &&", ""},
+		}},
+		{"missed-write", "a write to a large object is not stored", test{"namespace/value/internal/track", "TestGeneratedHistories"}, []edit{
+			{"namespace/value/internal/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
+		}},
+		{"removed-item", "a worker keeps an item that was removed elsewhere", simulation{tasks, "once"}, []edit{
+			{"replica/leases/leases.go", " && have >= n.Cleared", ""},
+		}},
+	}},
+	{"linearizable reads", []mutation{
+		{"no-quorum", "a read does not wait for a majority", test{"replica/consensus", "TestReadBarrierWithoutMajority"}, []edit{
+			{"replica/consensus/reads.go", "batch := r.reads.joinNextRound()", "if true {\nreturn nil\n}\nbatch := r.reads.joinNextRound()"},
+		}},
+		{"old-term", "a busy follower confirms a deposed leader", test{"replica/consensus", "TestBusyFollowerConfirmsOnlyItsTerm"}, []edit{
+			{"replica/consensus/busy.go", "req.Term != in.term()", "req.Term > in.term()"},
+		}},
+		{"stale-read", "a node reads without a check that it still leads", scenario{name: "pauses", report: "linearizable", minutes: 1}, []edit{
+			{"replica/internal/route/router.go", "if err := n.store.Log.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"},
+		}},
+	}},
+	{"deterministic", []mutation{
+		{"unsorted", "the order of a worker's tasks depends on the replica", simulation{tasks, "replicas|once|blame"}, []edit{
+			{"scheduler/query.go", "return cmp.Compare(a.seq, b.seq)", "return 0"},
+		}},
+		{"applied-again", "a node applies entries again after a restart", simulation{tasks, "replicas"}, []edit{
+			{"fsm/apply.go", "if l.Index <= m.reached.Load() {", "if false {"},
+		}},
+		{"split-commit", "the index reaches the disk before the changes", scenario{name: "crashes", report: "one state|exactly once"}, []edit{
+			{"fsm/store.go", `if err := failpoint.Err("state.before-commit"); err != nil {`,
+				"_ = s.db.Update(func(tx *bbolt.Tx) error { return putMeta(tx, &meta{p, s.durable.Load().totals}) })\n" +
+					`if err := failpoint.Err("state.before-commit"); err != nil {`},
+		}},
+	}},
+	{"repeatable requests", []mutation{
+		{"second-task", "a repeated request runs again after its task has ended", simulation{tasks, "durable|once"}, []edit{
+			{"scheduler/task_submit.go", "if t := existing; t != nil {", "if t := existing; t != nil && !t.State.Final() {"},
+		}},
+		{"no-conflict", "the ID of other work is no conflict", test{"scheduler", "TestSubmitExistingID"}, []edit{
+			{"scheduler/task_children.go", "if !same {", "if !same && false {"},
+		}},
+	}},
+	{"bounded", []mutation{
+		{"endless-backlog", "a farm with full memory refuses nothing", simulation{tasks, "owner"}, []edit{
+			{"scheduler/memory_backlog.go", "return isLarge", "return false && isLarge"},
+		}},
+		{"endless-body", "the body of a task has no limit", test{"scheduler", "TestSubmitLimits"}, []edit{
+			{"scheduler/task_submit.go", "case len(c.Body) > MaxBodyBytes:", "case false:"},
+		}},
+		{"leaked-result", "the large result of a removed task is never deleted", simulation{tasks, "chunks"}, []edit{
+			{"scheduler/retention.go", "r.blobs.chunks.unpin(t.LargeResult)", ""},
+		}},
+	}},
+	{"fair blame", []mutation{
+		{"bystander", "a waiting task loses an attempt with its worker", simulation{tasks, "blame"}, []edit{
+			{"scheduler/worker.go", "guess && taken[o] <= w.place.SlotsIn(o)", "taken[o] > 0"},
+		}},
+		{"signal", "a signal to a worker uses a retry of its task", simulation{"sick-workers.txt", "fault"}, []edit{
+			{"scheduler/task_attempt.go", "case Unfit, Disturbed:", "case Unfit:"},
+		}},
+	}},
+	{"never wrong", []mutation{
+		{"short-fold", "a fold lacks the results of retried tasks", simulation{tasks, "job"}, []edit{
+			{"scheduler/job.go", "\tcase j.Fold == \"\":", "\tcase j.Fold == \"\" || t.Attempt > 1:"},
+		}},
+		{"placed-messages", "the placement of a loop changes the order of its messages", simulation{steps, "stretch"}, []edit{
+			{"internal/run/agent/attempts/sprintwave.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
+		}},
+		{"damaged-chunk", "a damaged file is read without a check", test{"internal/chunk/chunkdir", "TestSealedFilesAreChecked"}, []edit{
+			{"internal/chunk/chunkdir/chunkdir.go", "if !c.Intact() {", "if false {"},
+		}},
+	}},
+	{"never silently stopped", []mutation{
+		{"hidden-wait", "the status hides a wait for memory", simulation{tasks, "unseen"}, []edit{
+			{"scheduler/query_waitreason.go", "waiting.FreeMemory, Delayed: true, Stuck: true", "waiting.FreeMemory, Delayed: true"},
+		}},
+		{"hidden-request", "the removal of an object hides its open requests", simulation{objects, "unseen"}, []edit{
+			{"scheduler/task_ties.go", "s.remarkOnEndedRequests(remover, namespace)", ""},
+		}},
+		{"lost-delay", "a delayed task never starts", simulation{tasks, "live"}, []edit{
+			{"scheduler/task_delay.go", "\t\ts.arrive(t)\n", ""},
+		}},
+	}},
+	{"compatible", []mutation{
+		{"early-rule", "a new rule applies to the log of an earlier release", test{"scheduler", "TestSubmitExistingID"}, []edit{
+			{"scheduler/task_children.go", "if level < SameIDSameWork {", "if false {"},
+		}},
+		{"other-hash", "the log of an earlier release gets another hash", test{"fsm", "TestChainLeavesOutChunksFromItsLevel"}, []edit{
+			{"fsm/meta.go", "if level < shortChainLevel {", "if false {"},
+		}},
+	}},
+	{"one job, one outcome", []mutation{
+		{"cut-input", "a job counts as whole although its client had not sent all inputs", test{"scheduler", "TestTranscripts"}, []edit{
+			{"scheduler/job_resume.go", "j.Sealed, j.Resuming = !j.LacksEnd(), true", "j.Sealed, j.Resuming = true, true"},
+		}},
+		{"interrupted-step", "a step stays incomplete after an interruption of its client", test{"scheduler", "TestInterruptedStepRunsItsCancelledPartsAgain"}, []edit{
+			{"scheduler/steps_repeat.go", "\t\ts.removeInterruptedPart(x, position)\n", ""},
+		}},
+	}},
+	{"kept as long as promised", []mutation{
+		{"displaced-failure", "successes displace failed tasks", test{"scheduler", "TestMonth"}, []edit{
+			{"scheduler/retention_outcome.go", "r.shelveFailure(l, t.Options.queue(), at)", "r.retain(listedLarge, l.id, l.size, at)"},
+		}},
+		{"short-keep", "a task with Keep stays for at most the default time", test{"scheduler", "TestMonth"}, []edit{
+			{"scheduler/retention_outcome.go", "r.extendKeepOfJob(t)\n\t\tr.shelves.add(shelved{l, l.at + keep,",
+				"r.extendKeepOfJob(t)\n\t\tr.shelves.add(shelved{l, l.at + min(keep, Retention),"},
+		}},
+		{"silent-cut", "the status hides that results go early", test{"scheduler", "TestResultsDisplaceResults"}, []edit{
+			{"scheduler/retention_outcome.go", "f.recordCut(&f.cutResults, l.at)", ""},
+		}},
+	}},
+}

@@ -1,0 +1,68 @@
+package mutate
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"strings"
+)
+
+// sourceFile is a Go file, cut at the braces of its functions.
+type sourceFile struct {
+	between   []string // the text before each body, and after the last one
+	functions []function
+}
+
+type function struct {
+	results string // as in the declaration
+	body    string // without its braces
+	faults  string // statements that run a faulty body instead
+}
+
+func parse(name, text string) (*sourceFile, error) {
+	tree, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	span := func(from, to token.Pos) string { return text[from-tree.FileStart : to-tree.FileStart] }
+	file := &sourceFile{}
+	done := tree.FileStart
+	for _, decl := range tree.Decls {
+		f, ok := decl.(*ast.FuncDecl)
+		if !ok || f.Body == nil {
+			continue
+		}
+		file.between = append(file.between, span(done, f.Body.Lbrace+1))
+		file.functions = append(file.functions, function{
+			results: strings.TrimSpace(span(f.Type.Params.End(), f.Body.Lbrace)),
+			body:    span(f.Body.Lbrace+1, f.Body.Rbrace),
+		})
+		done = f.Body.Rbrace
+	}
+	file.between = append(file.between, span(done, tree.FileEnd))
+	return file, nil
+}
+
+// text returns the content of the file with its faults.
+func (s *sourceFile) text() string {
+	var text strings.Builder
+	text.WriteString(s.between[0])
+	for i, f := range s.functions {
+		text.WriteString(f.faults + f.body + s.between[i+1])
+	}
+	return text.String()
+}
+
+// addFault lets the function run another body if the fault with a number is turned on.
+func (f *function) addFault(fault int, body string) {
+	if body == f.body {
+		return
+	}
+	// A function literal keeps the meaning of named results and labels.
+	call := fmt.Sprintf("return func() %s {%s}()", f.results, body)
+	if f.results == "" {
+		call = fmt.Sprintf("func() {%s}()\nreturn", body)
+	}
+	f.faults += fmt.Sprintf("\nif %s == \"%d\" {\n%s\n}\n", switchName, fault, call)
+}
