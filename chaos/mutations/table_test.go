@@ -105,7 +105,7 @@ var promises = []promise{
 		{"missed-write", "a write to a large object is not stored", test{"namespace/value/internal/track", "TestGeneratedHistories"}, []edit{
 			{"namespace/value/internal/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
 		}},
-		{"removed-item", "a worker keeps an item that was removed elsewhere", simulation{tasks, "once"}, []edit{
+		{"removed-item", "a worker keeps an item that was removed elsewhere", simulation{tasks, "once|serial"}, []edit{
 			{"replica/leases/leases.go", " && have >= n.Cleared", ""},
 		}},
 	}},
@@ -178,8 +178,8 @@ var promises = []promise{
 		{"hidden-request", "the removal of an object hides its open requests", simulation{objects, "unseen"}, []edit{
 			{"scheduler/task_ties.go", "s.remarkOnEndedRequests(remover, namespace)", ""},
 		}},
-		{"lost-delay", "a delayed task never starts", simulation{tasks, "live"}, []edit{
-			{"scheduler/task_delay.go", "\t\ts.arrive(t)\n", ""},
+		{"sleeping-loop", "a loop goes on waiting for memory that is free", simulation{"loop-awaits-memory.txt", "live"}, []edit{
+			{"scheduler/steps.go", "return now + second", "return 0"},
 		}},
 	}},
 	{"compatible", []mutation{
@@ -191,7 +191,7 @@ var promises = []promise{
 		}},
 	}},
 	{"one job, one outcome", []mutation{
-		{"cut-input", "a job counts as whole although its client had not sent all inputs", test{"scheduler", "TestTranscripts"}, []edit{
+		{"cut-input", "a job counts as whole although its client had not sent all inputs", test{"scheduler", "TestStopIsTheSameInEveryOrder"}, []edit{
 			{"scheduler/job_resume.go", "j.Sealed, j.Resuming = !j.LacksEnd(), true", "j.Sealed, j.Resuming = true, true"},
 		}},
 		{"interrupted-step", "a step stays incomplete after an interruption of its client", test{"scheduler", "TestInterruptedStepRunsItsCancelledPartsAgain"}, []edit{
