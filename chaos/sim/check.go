@@ -42,12 +42,9 @@ type checker struct {
 	waits           expectedWaits
 	returns         expectedReturns
 	checkpoints     expectedCheckpoints
-	asking          []*expectedTask            // tasks with requirements
-	health          map[string]*expectedHealth // by worker
-	cooldowns       map[workerJob]*expectedCooldown
-	reports         int // accepted reports
-	entryBytes      int // that the present entry has changed
-	idleSeconds     int // in which memory was free, and no wait for it has ended
+	asking          []*expectedTask // tasks with requirements
+	entryBytes      int             // that the present entry has changed
+	idleSeconds     int             // in which memory was free, and no wait for it has ended
 	expectedObjects
 	expectedSteps
 }
@@ -140,7 +137,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
-		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, cooldowns: map[workerJob]*expectedCooldown{}, expectedObjects: newExpectedObjects()}
+		returns: newExpectedReturns(), expectedObjects: newExpectedObjects()}
 	c.expectedSteps = newExpectedSteps()
 	var err error
 	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
@@ -215,7 +212,6 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	c.enqueueDue()
 	c.followEffects(nil, scheduler.Result{}, c.state.Effects())
-	c.checkCooldowns()
 	for _, sent := range cmds {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
@@ -230,7 +226,6 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		}
 		c.followEffects(cmd, r, c.state.Effects())
 		c.checkDuplicate(cmd, r)
-		c.checkCooldowns()
 		c.checkRaces(cmd)
 		if c.w.tracing {
 			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
@@ -250,7 +245,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkHeld()
 	c.checkPatience()
 	c.checkCheckpoints()
-	c.checkSetAside()
+	c.countAvoidedWorkers()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -438,8 +433,7 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 			return
 		}
 		c.followMethod(c.tasks[x.Task], x)
-		c.followHealth(c.tasks[x.Task], x, b.failed)
-		c.followCooldown(c.tasks[x.Task], x, b.failed)
+		c.followMishap(c.tasks[x.Task], x, b.failed)
 	}
 	if !ok {
 		c.w.stats.Refused++
@@ -480,7 +474,6 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 			return
 		}
 		c.workers[x.Worker] = x.Incarnation
-		c.resetHealth(x.Worker)
 		delete(c.waits.silent, x.Worker)
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
@@ -744,8 +737,6 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	k.expectedRace = expectedRace{}
 	k.pool = c.poolFor(k)
 	c.checkWorker(k, e.Worker)
-	c.checkAvoidance(k, e.Task, e.Worker)
-	c.checkProbe(k, e.Task, e.Worker)
 	c.checkLimits(k)
 }
 
@@ -966,7 +957,6 @@ func (c *checker) jobEnded(x *scheduler.Job) {
 		c.w.fail("job", "job %s ended unexpectedly", x.ID)
 	}
 	j.ended = true
-	c.forgetStreaks(func(key workerJob) bool { return key.job == x.ID })
 	for _, id := range j.tasks {
 		f := c.tasks[id+"/fold"]
 		if c.tasks[id].final == 0 || f != nil && f.final == 0 {

@@ -90,7 +90,7 @@ func (c *checker) followDeploy(x *scheduler.Deploy) {
 	for _, k := range c.calls {
 		if v := c.deployments.of(k.namespace); v != nil && v.command == x {
 			delete(c.returns.lost, k.id) // its lost attempt has the old code
-			k.failedOn = nil             // the new code can try the same worker
+			k.hasMishap = false          // the new code can try the same worker
 		}
 	}
 }

@@ -12,6 +12,7 @@
 // Search.Steps selects steps and loops, whose users cancel, stop, continue, resume, undo and remove them.
 // In all kinds an operator follows the advice in the status, in refusals and in remarks.
 // A third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and portions.
+// Each farm begins at the feature level of the last release, and most rise to the newest level.
 //
 // # Real code and models
 //
@@ -51,8 +52,8 @@
 //	line      a transaction starts when no older task is in its lines, no task overtakes
 //	          it, and nothing else changes these namespaces while it runs, except for its series
 //	held      a paused queue stops no namespace through a place that its task has reserved after a conflict
-//	series    a worker gets a transaction in advance only if it knows series, behind one with
-//	          the same namespaces, and while no task waits for a change of these
+//	series    a worker gets a transaction in advance only behind one with the same namespaces,
+//	          and while no task waits for a change of these
 //	starve    a transaction that has a place in all of its namespaces has no conflict, and no
 //	          later task takes the worker that a large requirement would get first
 //	wake      a task is blocked exactly until one of its namespaces changes
@@ -68,10 +69,6 @@
 //	kept      the lost attempt of a worker that returns continues if nothing has replaced it, and the
 //	          worker is never told to abandon it
 //	fault     a fault of a worker uses no retry, unless all suitable workers are unfit for the task
-//	avoid     a retry takes another worker if one is idle, and waits for a healthy one after a recent failure
-//	cooldown  a worker cools down only after a long streak of failures, and while another one does better; it then gets only rare probes
-//	aside     a worker is set aside only for a time, and when its failures succeed elsewhere; it then
-//	          receives no such task that a healthy worker could run
 //	second    a straggler has at most one further attempt, on a free slot of another worker that no task wants; the
 //	          first success ends the other attempt, and the failure or loss of one costs the task nothing
 //	stop      a worker that has received all instructions goes on with no attempt that is void or whose
@@ -131,8 +128,7 @@
 //	          task succeeds, and exactly those attempts load it that have read the same data
 //	panic     no code panics
 //
-// # Mutations
-//
-// TestMutations proves that the checks work. It builds the simulation with a deliberate fault
-// in farm's source, one at a time, and the simulation must find each fault.
+// The checks cover promises and no policy: they do not predict whose turn it is, or which worker farm
+// prefers or avoids. The transcripts of package scheduler show those choices. Package mutations proves
+// that the checks can fail.
 package sim

@@ -43,6 +43,29 @@ func (d *planner) addSickness() {
 	}
 }
 
+const spoiledJob = "spoiled"
+
+// addSpoiledJob adds a job without retries and a failing worker to every fifth plan.
+// It has its own random generator, so that the rest of the plan stays the same.
+func (d *planner) addSpoiledJob() {
+	rnd := rand.New(rand.NewPCG(d.plan.Seed, 138))
+	if rnd.IntN(5) > 0 {
+		return
+	}
+	const id, inputs = spoiledJob, 24
+	at := time.Duration(rnd.Int64N(int64(span / 2)))
+	need := ""
+	if len(d.plan.Has) > 0 && rnd.IntN(2) == 0 {
+		need = "handler:h"
+	}
+	d.add(Event{At: at, Do: doSick, Who: fmt.Sprint("w", 1+rnd.IntN(len(d.plan.Slots))), Op: sickFailing, For: time.Duration(1+rnd.IntN(6)) * time.Second})
+	d.add(Event{At: at, Do: doOpenJob, ID: id})
+	for i := range inputs {
+		d.add(Event{At: at + time.Duration(i+1)*200*time.Millisecond, Do: doSubmit, ID: fmt.Sprint(id, i), Op: opAppend, Job: id, Needs: need})
+	}
+	d.add(Event{At: at + span/2, Do: doSealJob, ID: id, N: inputs})
+}
+
 // sickness is the sickness of a worker's machine, which outlasts a restart.
 type sickness struct {
 	kind  string
@@ -81,56 +104,24 @@ func (k *worker) sickReport(x *execution) attempts.Report {
 // mishaps has the statuses of attempts that have gone wrong and may be repeated.
 var mishaps = []scheduler.Status{scheduler.Failure, scheduler.Unfit, scheduler.Disturbed}
 
-// shortestDoubt is the time for which farm remembers a failure at least.
-const shortestDoubt = int64(30 * time.Second)
-
-// expectedSetbacks has the workers on which the attempts of a live task have gone wrong.
+// expectedSetbacks describes the attempts of a live task that have gone wrong.
 type expectedSetbacks struct {
-	failedOn map[string]int // number of the last failure on each worker, see checker.reports
-	unfitOn  []string       // since the last failure that counted
+	hasMishap bool
+	unfitOn   []string // workers that could not start the task since the last failure that counted
 }
 
-// expectedHealth has the reports of a worker since it has joined.
-type expectedHealth struct {
-	firstFailure int64 // log time; 0: none
-	failures     int
-	lastSuccess  int  // number of the report; a new worker has that of the last one before it
-	confirmed    bool // a task has failed here, and has succeeded elsewhere
-}
-
-// resetHealth follows the start of a worker.
-func (c *checker) resetHealth(worker string) {
-	c.health[worker] = &expectedHealth{lastSuccess: c.reports}
-	c.forgetStreaks(func(key workerJob) bool { return key.worker == worker })
-}
-
-// followHealth checks the accepted report of an attempt. The task had the given number of failures before it.
-func (c *checker) followHealth(k *expectedTask, x *scheduler.Complete, failures uint32) {
-	c.reports++
-	t, h := c.state.Task(k.id), c.health[x.Worker]
-	if x.Status == scheduler.Success {
-		h.lastSuccess = c.reports
-		if t == nil || t.State == scheduler.Succeeded { // a loop keeps no succeeded message
-			c.followCure(k, x.Worker)
-		}
-	}
+// followMishap checks the accepted report of an attempt. The task had the given number of failures before it.
+func (c *checker) followMishap(k *expectedTask, x *scheduler.Complete, failures uint32) {
 	if x.Status == scheduler.Elsewhere {
 		c.followElsewhere(k, x, failures)
 	}
 	if !slices.Contains(mishaps, x.Status) {
 		return
 	}
-	if h.failures == 0 {
-		h.firstFailure = c.clock
-	}
-	h.failures++
-	if k.failedOn == nil {
-		k.failedOn = map[string]int{}
-	}
-	k.failedOn[x.Worker] = c.reports
+	k.hasMishap = true
 	k.unfitOn = slices.DeleteFunc(k.unfitOn, func(id string) bool { return id == x.Worker })
 	if x.Status != scheduler.Failure {
-		c.checkFault(k, t, x, failures)
+		c.checkFault(k, c.state.Task(k.id), x, failures)
 	}
 }
 
@@ -153,60 +144,13 @@ func (c *checker) checkFault(k *expectedTask, t *scheduler.TaskRecord, x *schedu
 	}
 }
 
-// followCure checks that a worker is set aside when a task that it could not start has succeeded elsewhere.
-func (c *checker) followCure(k *expectedTask, worker string) {
-	if k.failedOn[worker] > 0 {
-		return
-	}
+// countAvoidedWorkers counts the workers that farm avoids after an entry. No check predicts these,
+// because the choice of a worker is policy. All promises must hold whatever farm chooses.
+func (c *checker) countAvoidedWorkers() {
 	for _, w := range c.state.Workers() {
-		h := c.health[w.ID]
-		h.confirmed = h.confirmed || k.failedOn[w.ID] > 0
-		if slices.Contains(k.unfitOn, w.ID) && c.remembers(k, w.ID) && len(c.state.SetAsideFor(w)) == 0 {
-			c.w.fail("aside", "task %s has succeeded on %s, but %s is not set aside, which could not start it", k.id, worker, w.ID)
-		}
-	}
-}
-
-// remembers reports whether farm must still hold the failure of a task against a worker.
-func (c *checker) remembers(k *expectedTask, worker string) bool {
-	const fewWorks = 16
-	h := c.health[worker]
-	return k.failedOn[worker] > h.lastSuccess && c.clock < h.firstFailure+shortestDoubt && h.failures <= fewWorks
-}
-
-// checkAvoidance checks that a task gets a failing worker only if no healthy one could take it.
-func (c *checker) checkAvoidance(k *expectedTask, t *scheduler.TaskRecord, worker string) {
-	if t.State != scheduler.Running || t.Worker != worker || c.follows(t) || k.requires.Duration > 0 {
-		return
-	}
-	for _, w := range c.state.Workers() {
-		if w.ID == worker || c.health[w.ID].failures > 0 || k.failedOn[w.ID] > 0 || !c.couldRun(w, t) {
-			continue
-		}
-		isIdle := w.Assigned() == 0 && !w.IsKeptFrom(t)
-		isAside := func(a scheduler.SetAside) bool { return k.fold == "" && a.Work == "job "+k.job }
-		switch {
-		case c.remembers(k, worker):
-			c.w.fail("avoid", "task %s has just failed on %s, but runs there again instead of waiting for %s", k.id, worker, w.ID)
-		case k.failedOn[worker] > 0 && isIdle && !c.w.plan.Offers:
-			c.w.fail("avoid", "task %s runs on %s, where it has failed, although %s is idle", k.id, worker, w.ID)
-		case slices.ContainsFunc(c.state.SetAsideFor(c.state.Worker(worker)), isAside):
-			c.w.fail("aside", "task %s runs on %s, which is set aside for its job, instead of waiting for %s", k.id, worker, w.ID)
-		}
-	}
-}
-
-// checkSetAside checks that only workers whose failures succeed elsewhere are set aside, and only for a time.
-func (c *checker) checkSetAside() {
-	for _, w := range c.state.Workers() {
-		for _, a := range c.state.SetAsideFor(w) {
-			c.w.stats.SetAside++
-			switch {
-			case !c.health[w.ID].confirmed:
-				c.w.fail("aside", "%s is set aside for %s, but no task that failed there has succeeded elsewhere", w.ID, a.Work)
-			case a.Until <= c.clock:
-				c.w.fail("aside", "%s is still set aside for %s, although its time is over", w.ID, a.Work)
-			}
+		c.w.stats.SetAside += len(c.state.SetAsideFor(w))
+		if c.state.Rests(w.ID, spoiledJob) {
+			c.w.stats.Rested++
 		}
 	}
 }
@@ -214,5 +158,5 @@ func (c *checker) checkSetAside() {
 // avoidsWorkers reports whether a task may keep away from workers that could run it.
 func (c *checker) avoidsWorkers(k *expectedTask) bool {
 	isAside := func(w *scheduler.Worker) bool { return len(c.state.SetAsideFor(w)) > 0 || c.state.Rests(w.ID, k.job) }
-	return len(k.failedOn) > 0 || k.retries > 0 || slices.ContainsFunc(c.state.Workers(), isAside)
+	return k.hasMishap || k.retries > 0 || slices.ContainsFunc(c.state.Workers(), isAside)
 }

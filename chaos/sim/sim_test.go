@@ -1,8 +1,6 @@
 package sim_test
 
 import (
-	"cmp"
-	"flag"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -14,35 +12,23 @@ import (
 	"farm/internal/dev/seeds"
 )
 
-var (
-	seed      = flag.Uint64("seed", seeds.Chosen(), "seed of the first history of TestSearch")
-	histories = flag.Int("histories", 0, "number of histories of TestSearch; 0 means the usual number")
-)
-
-// maxSearches is the number of searches of which one must have every kind of event. With a new seed, one search can miss a rare kind.
-const maxSearches = 4
-
-// search checks that no promise is broken. It runs a fixed number of histories, so that a slow
-// machine also sees each kind of event. rarest returns the count of the rarest kind that they must have.
+// search checks that no promise is broken. It runs a fixed number of histories, and each value of
+// RAPID_SEED chooses other ones. The usual histories must also have each kind of event; rarest returns
+// the count of the rarest kind.
 func search(t *testing.T, s sim.Search, rarest func(*sim.Found) int) {
 	t.Helper()
-	s.Seed, s.Limit = *seed, cmp.Or(*histories, s.Limit)
+	s.Seed = 1 + (seeds.Chosen()-1)*uint64(s.Limit)
 	s.For, s.Shrink = 24*time.Hour, 30*time.Second
-	for range maxSearches {
-		f := s.Run()
-		var report strings.Builder
-		f.Report(&report)
-		t.Logf("seed %d: %s", s.Seed, &report)
-		if f.Failed != nil {
-			t.FailNow()
-		}
-		if rarest(f) > 0 {
-			return
-		}
-		t.Logf("these histories lack some kind of event: %+v", f.Stats)
-		s.Seed += uint64(s.Limit)
+	f := s.Run()
+	var report strings.Builder
+	f.Report(&report)
+	t.Logf("seed %d: %s", s.Seed, &report)
+	switch {
+	case f.Failed != nil:
+		t.Fail()
+	case s.Seed == 1 && rarest(f) == 0:
+		t.Errorf("the histories lack some kind of event: %+v", f.Stats)
 	}
-	t.Error("each search lacks some kind of event, so they prove nothing")
 }
 
 func TestSearch(t *testing.T) {

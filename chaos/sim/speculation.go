@@ -100,7 +100,6 @@ func (k *worker) delayOf(x *execution) time.Duration {
 // expectedRace is the expected state of a task that has had two attempts at once.
 type expectedRace struct {
 	second    *attemptID // the younger of two attempts, or nil
-	since     int64      // log time of its start
 	hasFailed bool       // an older attempt has failed since the task last started
 }
 
@@ -147,12 +146,10 @@ func (c *checker) checkSecondStart(k *expectedTask, e *scheduler.Effect) {
 		c.w.fail("second", "both attempts of task %s run on %s", k.id, e.Worker)
 	case j.cancelled || e.Task.Cancelling:
 		c.w.fail("second", "task %s is being cancelled, but gets a second attempt", k.id)
-	case c.clock-e.Task.Started < int64(time.Second):
-		c.w.fail("second", "task %s gets a second attempt after only %d ns", k.id, c.clock-e.Task.Started)
 	case e.Attempt <= k.highest:
 		c.w.fail("fence", "attempt %d of task %s was assigned after attempt %d", e.Attempt, k.id, k.highest)
 	}
-	k.second, k.since, k.highest = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}, c.clock, e.Attempt
+	k.second, k.highest = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}, e.Attempt
 	c.returns.assigned[e.Worker]++
 	c.w.stats.Seconds++
 	if units, _ := c.candidatesOf(e.Worker, k); units > int(w.Slots) || w.Silent() {

@@ -57,7 +57,7 @@ type EventCounts struct {
 	Passed    int // steps in which tasks passed a large requirement
 	Faulted   int // reports that blamed their worker
 	Unseen    int // reports of a folder that the worker did not see
-	Rested    int // cooldowns of workers
+	Rested    int // entries after which a worker cooled down
 	SetAside  int // entries after which a worker was set aside
 	Seconds   int // second attempts
 	Overtaken int // those that succeeded first
