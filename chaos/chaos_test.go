@@ -82,7 +82,7 @@ func TestLoopsOfALargeGroup(t *testing.T) {
 
 func TestAllScenarios(t *testing.T) {
 	if !*allFaults {
-		t.Skip("make test-scenarios runs this test")
+		t.Skip("needs the flag -chaos.all")
 	}
 	runScenarios(t, Scenarios()...)
 }

@@ -74,7 +74,7 @@ var outcomes = map[string]outcome{
 
 func TestTypesOfLibraries(t *testing.T) {
 	if !*withLibraries {
-		t.Skip(`"make test-libraries" runs this test`)
+		t.Skip("needs the flag -libraries")
 	}
 	const steps = 4
 	first := newUser(t)

@@ -19,7 +19,7 @@ var testLimits = flag.Bool("limits", false, "fill a variable and a namespace to 
 // TestStatedLimits works with the largest variable in a full namespace, on nodes with default flags.
 func TestStatedLimits(t *testing.T) {
 	if !*testLimits {
-		t.Skip("make test-limits runs this test")
+		t.Skip("needs the flag -limits")
 	}
 	const elements = 512 << 20 / 8
 	c, cl := start(t)

@@ -152,7 +152,7 @@ type lab struct{ testing.TB }
 
 func newLab(t testing.TB) lab {
 	if !*inside {
-		t.Skip("make test-ssh runs this")
+		t.Skip("needs the flag -sshd")
 	}
 	return lab{t}
 }
