@@ -42,13 +42,9 @@ type checker struct {
 	waits           expectedWaits
 	returns         expectedReturns
 	checkpoints     expectedCheckpoints
-	asking          []*expectedTask            // tasks with requirements
-	oldAttempts     map[attemptID]bool         // attempts that were assigned before the feature level rose
-	health          map[string]*expectedHealth // by worker
-	cooldowns       map[workerJob]*expectedCooldown
-	reports         int // accepted reports from the level SickWorkers on
-	entryBytes      int // that the present entry has changed
-	idleSeconds     int // in which memory was free, and no wait for it has ended
+	asking          []*expectedTask // tasks with requirements
+	entryBytes      int             // that the present entry has changed
+	idleSeconds     int             // in which memory was free, and no wait for it has ended
 	expectedObjects
 	expectedSteps
 }
@@ -141,7 +137,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
-		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, cooldowns: map[workerJob]*expectedCooldown{}, expectedObjects: newExpectedObjects()}
+		returns: newExpectedReturns(), expectedObjects: newExpectedObjects()}
 	c.expectedSteps = newExpectedSteps()
 	var err error
 	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
@@ -216,7 +212,6 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	c.enqueueDue()
 	c.followEffects(nil, scheduler.Result{}, c.state.Effects())
-	c.checkCooldowns()
 	for _, sent := range cmds {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
@@ -231,7 +226,6 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		}
 		c.followEffects(cmd, r, c.state.Effects())
 		c.checkDuplicate(cmd, r)
-		c.checkCooldowns()
 		c.checkRaces(cmd)
 		if c.w.tracing {
 			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
@@ -251,7 +245,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkHeld()
 	c.checkPatience()
 	c.checkCheckpoints()
-	c.checkSetAside()
+	c.countAvoidedWorkers()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -439,8 +433,7 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 			return
 		}
 		c.followMethod(c.tasks[x.Task], x)
-		c.followHealth(c.tasks[x.Task], x, b.failed)
-		c.followCooldown(c.tasks[x.Task], x, b.failed)
+		c.followMishap(c.tasks[x.Task], x, b.failed)
 	}
 	if !ok {
 		c.w.stats.Refused++
@@ -458,8 +451,7 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 	}
 }
 
-// followCommand updates the checker after an accepted command about workers, tasks, jobs, schedules or
-// the feature level.
+// followCommand updates the checker after an accepted command about workers, tasks, jobs or schedules.
 func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 	switch x := cmd.(type) {
 	case *scheduler.FireSchedule:
@@ -482,7 +474,6 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 			return
 		}
 		c.workers[x.Worker] = x.Incarnation
-		c.resetHealth(x.Worker)
 		delete(c.waits.silent, x.Worker)
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
@@ -495,13 +486,6 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.jobs[x.ID].speculation = x.Mode
 	case *scheduler.LimitFailures:
 		c.jobs[x.ID].stopAfter = int(x.StopAfter)
-	case *scheduler.RaiseLevel:
-		c.oldAttempts = map[attemptID]bool{}
-		for _, k := range c.tasks {
-			if k.current != nil {
-				c.oldAttempts[*k.current] = true
-			}
-		}
 	case *scheduler.Cancel:
 		c.tasks[x.ID].givenUp = true
 	case *scheduler.SealJob:
@@ -526,12 +510,9 @@ func (c *checker) describeCurrent(task string) string {
 
 // checkSuspects checks that a task that lost too many workers is the only new task on its worker.
 func (c *checker) checkSuspects(worker string) {
-	if c.state.Level < scheduler.LoneSuspects {
-		return
-	}
 	suspect := ""
 	for _, t := range c.state.Assigned(worker) {
-		if suspect != "" && !c.oldAttempts[attemptID{worker, t.Incarnation, t.ID, t.Attempt}] {
+		if suspect != "" {
 			c.w.fail("blame", "worker %s received task %s, although task %s must run alone there", worker, t.ID, suspect)
 		}
 		if t.Losses >= scheduler.SuspectLosses {
@@ -566,7 +547,7 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 			if c.started[*a] {
 				started++
 			}
-			if c.state.Level >= scheduler.LoneSuspects && now > scheduler.SuspectLosses {
+			if now > scheduler.SuspectLosses {
 				suspects++
 			}
 		}
@@ -604,7 +585,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 			k.requires = *o.Requires
 		}
 	}
-	k.expectedHearing = c.newHearing(x.Awaited)
+	k.awaited = x.Awaited
 	c.addImports(k, x)
 	ready := c.addTiming(k, x)
 	if x.Delay > 0 {
@@ -643,7 +624,7 @@ func (c *checker) addChildren(k *expectedTask) {
 		}
 		c.w.stats.Spawned++
 		n := &expectedTask{id: x.id, namespace: x.namespace, kind: scheduler.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, scheduler.DefaultQueue), key: x.key}
-		n.expectedHearing = c.newHearing(k.awaited && x.job != "")
+		n.awaited = k.awaited && x.job != ""
 		n.isRelied = x.delay == 0
 		ready := true
 		if x.after != "" {
@@ -756,8 +737,6 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	k.expectedRace = expectedRace{}
 	k.pool = c.poolFor(k)
 	c.checkWorker(k, e.Worker)
-	c.checkAvoidance(k, e.Task, e.Worker)
-	c.checkProbe(k, e.Task, e.Worker)
 	c.checkLimits(k)
 }
 
@@ -863,7 +842,7 @@ func (c *checker) addFold(j *expectedJob, k *expectedTask) {
 	if c.state.Task(f.id) == nil {
 		c.w.fail("job", "task %s of job %s succeeded, but its fold does not exist", k.id, k.job)
 	}
-	f.expectedHearing = c.newHearing(k.awaited)
+	f.awaited = k.awaited
 	c.addTask(f)
 }
 
@@ -877,11 +856,11 @@ func (c *checker) addReplacements(x *scheduler.Replace) {
 		j.round, j.cancelled, j.failed = x.Round, false, nil
 	}
 	j.ended = false
-	k.replaced = k.final == scheduler.Failed && c.state.Level >= replacedLevel
+	k.replaced = k.final == scheduler.Failed
 	for _, it := range x.Items {
 		c.lastPosition++
 		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: scheduler.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
-		c.tasks[it.ID].expectedHearing = c.newHearing(k.awaited)
+		c.tasks[it.ID].awaited = k.awaited
 	}
 	if k.fold == "" && k.final != scheduler.Succeeded {
 		j.tasks = slices.DeleteFunc(j.tasks, func(id string) bool { return id == k.id })
@@ -978,7 +957,6 @@ func (c *checker) jobEnded(x *scheduler.Job) {
 		c.w.fail("job", "job %s ended unexpectedly", x.ID)
 	}
 	j.ended = true
-	c.forgetStreaks(func(key workerJob) bool { return key.job == x.ID })
 	for _, id := range j.tasks {
 		f := c.tasks[id+"/fold"]
 		if c.tasks[id].final == 0 || f != nil && f.final == 0 {
@@ -1078,7 +1056,7 @@ func (c *checker) cleanUp() {
 			if x := c.w.calls[name]; x != nil && x.answered {
 				delete(c.w.calls, name) // so that this is a new call
 			}
-			c.w.callFarm(name, func() scheduler.Command { return c.w.drainCommand(w.ID, false) })
+			c.w.callFarm(name, func() scheduler.Command { return drainCommand(w.ID, false) })
 		}
 	}
 }

@@ -80,9 +80,7 @@ func (k *worker) offer(h *api.Hello) {
 
 // offerIn returns the offer of a worker for its registration.
 func (n *node) offerIn(h *api.Hello) scheduler.Offer {
-	var level uint64
-	n.machine.View(func(s *scheduler.State) { level = s.Level })
-	return apiconv.Offer(h, level, n.logTime())
+	return apiconv.Offer(h, n.logTime())
 }
 
 // ---- checks ----

@@ -43,7 +43,7 @@ func amounts(a resources.Amounts) *api.Resources {
 const maxLifetime = 10 * scheduler.MaxAhead
 
 // Offer returns the offer in a Hello that has arrived at logTime.
-func Offer(h *api.Hello, level uint64, logTime int64) (o scheduler.Offer) {
+func Offer(h *api.Hello, logTime int64) (o scheduler.Offer) {
 	o.Amounts = resources.Of(h.Offers)
 	if h.Lifetime != 0 {
 		o.Ends = max(logTime+min(max(h.Lifetime, 0), maxLifetime), 1)

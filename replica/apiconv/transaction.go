@@ -13,16 +13,6 @@ import (
 	"farm/scheduler"
 )
 
-// ErrNoTransactions is the reason why a farm below the level scheduler.Transactions refuses a request.
-var ErrNoTransactions = errors.New(api.NoTransactions)
-
-// Communicates reports whether a call needs the level scheduler.Transactions.
-func Communicates(c *api.Call) bool {
-	return c.GetCommit() != nil || nsimport.Communicates(c.GetSubmit().GetWork().GetSource()) ||
-		nsimport.Communicates(c.GetOpenJob().GetSpec().GetSource()) ||
-		nsimport.Communicates(c.GetPutSchedule().GetSchedule().GetTask().GetWork().GetSource())
-}
-
 // sharingOf returns the namespaces that a cell imports, or nil. Only assignments count as writes.
 func sharingOf(source string) *scheduler.Sharing {
 	specs := nsimport.ListWithWrites(source)

@@ -33,7 +33,7 @@ func (v *review) stateOffer(w *scheduler.Worker, x *Session) {
 	if x.offer == nil || x.offer.proposed {
 		return
 	}
-	o := apiconv.Offer(x.offer.hello, v.s.Level, v.logTime-int64(v.now.Sub(x.offer.received)))
+	o := apiconv.Offer(x.offer.hello, v.logTime-int64(v.now.Sub(x.offer.received)))
 	if o.Check() != nil || o.Equal(w.Offer.Amounts) && max(o.Ends-w.Offer.Ends, w.Offer.Ends-o.Ends) <= endTolerance {
 		x.offer = nil
 		return

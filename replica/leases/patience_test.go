@@ -281,7 +281,7 @@ func TestLossBetweenRegistrationAndSession(t *testing.T) {
 	if _, err := w.r.Open(w.s, w.hello, nil, w.now); !errors.Is(err, ErrGivenUp) {
 		t.Errorf("the session opens with %v", err)
 	}
-	up.Held = Held(w.hello, w.s.Level)
+	up.Held = Held(w.hello)
 	w.commit(up)
 	if _, x := w.attach(w.hello); !w.runs() || x.RevokedAtStart() > 0 {
 		t.Error("the attempt does not continue")

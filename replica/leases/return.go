@@ -18,7 +18,7 @@ var ErrStopped = errors.New("an operator has stopped this worker")
 const maxHeld = 4 * scheduler.MaxSlots
 
 // Held returns WorkerUp.Held for a Hello.
-func Held(h *api.Hello, level uint64) (held []scheduler.AttemptRef) {
+func Held(h *api.Hello) (held []scheduler.AttemptRef) {
 	for _, a := range h.Began[:min(len(h.Began), maxHeld)] {
 		held = append(held, scheduler.AttemptRef{Task: a.GetTask(), Number: a.GetAttempt()})
 	}
@@ -27,7 +27,7 @@ func Held(h *api.Hello, level uint64) (held []scheduler.AttemptRef) {
 
 // lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, so that it needs another one.
 func lostSinceHello(s *scheduler.State, h *api.Hello) bool {
-	return slices.ContainsFunc(Held(h, s.Level), func(a scheduler.AttemptRef) bool {
+	return slices.ContainsFunc(Held(h), func(a scheduler.AttemptRef) bool {
 		return s.IsLive(a.Task) && s.Task(a.Task).Resumable(h.Worker, h.Incarnation, a.Number)
 	})
 }

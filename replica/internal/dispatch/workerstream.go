@@ -108,8 +108,8 @@ func receiveHello(ctx context.Context, g streams.Worker) (*api.Hello, error) {
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
 func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Host: h.Host}
-	up.Offer = apiconv.Offer(h, d.store.Level(), d.store.Clock.LogTime())
-	up.Held = leases.Held(h, d.store.Level())
+	up.Offer = apiconv.Offer(h, d.store.Clock.LogTime())
+	up.Held = leases.Held(h)
 	if denied := d.guard.CheckWorker(ctx, token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
