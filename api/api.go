@@ -27,6 +27,3 @@ const MaxWorkerMessage = 48 << 20
 
 // MaxReadVariables is the number of keys in one ReadVariables.
 const MaxReadVariables = 10_000
-
-// NoTransactions is the reason why a farm with older nodes refuses tasks that communicate.
-const NoTransactions = "transactions, farm.Wait and farm.Send need feature level 2, which the farm reaches when all of its nodes are upgraded"

@@ -15,7 +15,6 @@ import (
 	"farm/internal/taskopts"
 	"farm/replica/apiconv"
 	"farm/replica/validate"
-	"farm/scheduler"
 )
 
 // refusalOfFarm passes the options of a subtask through the checks of a worker and a node.
@@ -34,7 +33,7 @@ func refusalOfFarm(t farm.Task, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if r := validate.Command(c, func() (uint64, int64) { return scheduler.NewestLevel, now.UnixNano() }); r != nil {
+	if r := validate.Command(c, now.UnixNano); r != nil {
 		return errors.New(r.Message)
 	}
 	return nil

@@ -187,7 +187,3 @@ func (c *Config) completeOffer() error {
 	}
 	return nil
 }
-
-// WorkerLevels returns the feature level that a farm needs for worker machines, and the highest level that
-// this build supports.
-func WorkerLevels() (least, newest uint64) { return scheduler.FloorLevel, scheduler.NewestLevel }

@@ -47,8 +47,7 @@ func TestMachineRunsEveryCell(t *testing.T) {
 	t.Parallel()
 	c := startWithoutWork(newTestCluster(t))
 	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), scheduler.NewestLevel)
-	always := func() bool { return true }
-	w, err := worker.New(worker.Setup{ID: "m", Slots: 2, Dial: link.Dial, Parts: link, LargeResults: always, Messages: always, Logger: testLogger(t),
+	w, err := worker.New(worker.Setup{ID: "m", Slots: 2, Dial: link.Dial, Parts: link, Logger: testLogger(t),
 		Fatal: func(err error) bool { return uplink.Refusal(err) != nil }})
 	c.must(err)
 	ctx, stop := context.WithCancel(context.Background())

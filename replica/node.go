@@ -240,12 +240,11 @@ func (n *Node) startWorker() error {
 			incarnation = w.Incarnation + 1 // the wall clock was set back since the last start
 		}
 	})
-	always := func() bool { return true }
 	var err error
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
 		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
 		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
-		Messages: always, LargeResults: always, Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
+		Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"farm/internal/wire"
 )
 
-// A worker without feature.FileAttributes cannot read a bundle with attributes. So such a bundle can have a plain twin, which has the
-// same files without their attributes, and shares most chunks with it. The leader gives that twin to those workers.
+// A bundle with attributes can have a plain twin, which has the same files without their attributes, and shares most chunks with it.
+// Clients up to release 0.11 have sent twins for workers of release 0.3. No worker reads them, but logs and records have them.
 
 // ErrPlainBundles is the error for a plain twin below the level PlainBundles.
 var ErrPlainBundles = errors.New("files for workers of several releases need feature level 5: upgrade all nodes")
@@ -31,21 +31,6 @@ func (a *Attachments) withoutPlain() *Attachments {
 		return a
 	}
 	return &Attachments{Program: a.Program, Shared: a.Shared, Input: a.Input}
-}
-
-// Plain returns the attachments with the plain twins in the places of their bundles. a can be nil.
-func (a *Attachments) Plain() *Attachments {
-	if !a.HasPlain() {
-		return a
-	}
-	x := a.withoutPlain()
-	if a.PlainShared != nil {
-		x.Shared = a.PlainShared
-	}
-	if a.PlainInput != nil {
-		x.Input = a.PlainInput
-	}
-	return x
 }
 
 // plainAllowed checks the plain twins. a can be nil.

@@ -12,8 +12,7 @@ import (
 // results unless they have large output files, and everything that frees space still works: removing, cancelling, expiring. The
 // state does not know the disks. The leader decides, and sets the reason with SetFull.
 
-// SetFull sets or clears the reason why the farm takes no new work. It needs the level
-// FullDisks.
+// SetFull sets or clears the reason why the farm takes no new work.
 type SetFull struct {
 	// Reason names the nodes without free space, their folders and the space that they have. It
 	// is empty if there is enough space.

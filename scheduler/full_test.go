@@ -8,7 +8,7 @@ import (
 // A farm with full disks refuses commands that add data, and accepts those that free space.
 func TestFullDisks(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{Level: FullDisks})
+	s.do(&RaiseLevel{Level: FirstLevel + 1})
 	set := func(id, value string) *Submit {
 		c := Delta{Put: []Item{{Key: "v/x", Value: []byte(value)}}}
 		return &Submit{ID: id, Namespace: "n", Kind: Patch, Body: c.Encode()}

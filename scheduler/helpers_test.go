@@ -232,10 +232,10 @@ func (g *traffic) plainCommand() Command {
 	if g.nodes && g.s.Level >= CountedMemory && g.one(2) {
 		return &SetMemory{Bytes: g.rnd.Uint64N(8) * 2000, Node: "n1"}
 	}
-	if g.nodes && g.s.Level >= FullDisks && g.one(2) {
+	if g.nodes && g.s.Level > FirstLevel && g.one(2) {
 		return &SetFull{Reason: []string{"", "", "n1"}[g.rnd.IntN(3)]}
 	}
-	if g.nodes && g.s.Level >= NodeStarts && g.one(2) {
+	if g.nodes && g.s.Level > FirstLevel && g.one(2) {
 		n := g.rnd.Uint64N(3)
 		return &NodeStarted{Node: "n1", Instance: "i", Last: Start{n, "a"}, New: Start{n + 1, "a"}}
 	}

@@ -61,21 +61,12 @@ const (
 	// LargeResults is the level from which a finished task refers to the chunks of a result
 	// that is too large for its outcome.
 	LargeResults = 2
-	// FullDisks is the level from which the farm takes no new work while too few nodes have
-	// free disk space (see full.go).
-	FullDisks = 2
-	// NodeStarts is the level from which the state records the starts of nodes, see starts.go.
-	NodeStarts = 2
 	// Security is the level from which a farm can be secured. Tokens, owners and the audit log
 	// exist only after that, see access_trust.go.
 	Security = 2
 	// Transactions is the level from which tasks can import namespaces and wait for conditions, see
 	// transaction.go and transaction_blocked.go.
 	Transactions = 2
-	// RestoredFarms is the lowest feature level of a farm that was created from a backup. See refound.go.
-	RestoredFarms = 2
-	// Traces is the level from which a task keeps the trace of its submitter. See task_trace.go.
-	Traces = 2
 
 	// WideIDs is the level from which the IDs of tasks and jobs can contain ':' and '@'.
 	WideIDs = 3
@@ -374,8 +365,6 @@ const (
 	// its subtasks, and from which no part takes the ID of a loop. See job_descent.go.
 	recordedDescent = 10
 
-	// pausedRestores is the level from which a restored farm can be paused. See pause.go.
-	pausedRestores = 10
 	// revisedShares is the level from which a deployed call changes its share when its loop changes its
 	// needs or resources. See changeDemand.
 	revisedShares = 10

@@ -75,16 +75,6 @@ func (s *State) setPause(p farmPause) {
 	s.rec.Put(pauseKey, wire.AppendBool([]byte{recordVersion}, p.removing))
 }
 
-// beginPause pauses the state of a backup. The new farm has no nodes yet, so its level can rise.
-func (s *State) beginPause() {
-	s.setPause(farmPause{on: true})
-	if s.Level < pausedRestores {
-		c := &RaiseLevel{pausedRestores}
-		s.raiseLevel(c)
-		s.reviewAtNewLevel(c)
-	}
-}
-
 func (s *State) endPause(*EndPause) Result {
 	if !s.pause.on {
 		return Result{Code: Duplicate}

@@ -90,7 +90,7 @@ func restoreAt(t *rapid.T, backup plainRecords, now int64, paused bool) *State {
 	s, c := mustLoad(maps.Clone(backup)), refounding(now)
 	c.Paused = paused
 	if !paused {
-		s.Step(&RaiseLevel{pausedRestores})
+		s.Step(&RaiseLevel{FloorLevel})
 	}
 	if err := s.Refound(c); err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func TestPauseHoldsWorkUntilItsEnd(t *testing.T) {
 	}
 
 	s.reload()
-	if err := s.state.Refound(refounding(s.now)); err != nil || !s.state.Paused() || s.state.Level != pausedRestores {
+	if err := s.state.Refound(refounding(s.now)); err != nil || !s.state.Paused() || s.state.Level != FloorLevel {
 		t.Fatalf("the backup of a paused farm gives one at level %d that runs: %v", s.state.Level, err)
 	}
 	s.do(&WorkerUp{Worker: "w", Incarnation: 10, Slots: 8})

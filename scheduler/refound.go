@@ -41,7 +41,7 @@ type Refounding struct {
 // the state is unusable.
 func (s *State) Refound(c *Refounding) error {
 	if c.Paused || s.pause.on {
-		s.beginPause()
+		s.setPause(farmPause{on: true})
 	}
 	if floor := (&RaiseLevel{FloorLevel}); s.Level < floor.Level { // not through Step, which would assign tasks
 		s.raiseLevel(floor)

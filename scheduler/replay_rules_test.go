@@ -11,26 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
-// unreachableRules has the rules of closed levels that no log can notice, with the reasons.
-var unreachableRules = map[string]string{
-	"FullDisks":      "Step applies SetFull at every level; the rule only says when a node may propose it",
-	"NodeStarts":     "Step applies NodeStarted at every level; the rule only says when a node may propose it",
-	"Traces":         "only SetTrace asks for it, before the command is proposed",
-	"RestoredFarms":  "it concerns only Refound, which is no command: other nodes get its result as a snapshot",
-	"pausedRestores": "only Refound asks for it, through beginPause",
-}
-
 // Each rule of a closed level, if it begins one level too early, must fail TestRecordedLogs.
 func TestRecordedLogsNoticeEachRule(t *testing.T) {
+	tier.Nightly(t)
 	early := buildWithEarlyRules(t)
-	for rule := range unreachableRules {
-		if early.levels[rule] == 0 {
-			t.Errorf("unreachableRules has %s, which level.go lacks", rule)
-		}
-	}
 	if out, err := early.replay("", "-logs", *logFiles); err != nil {
 		t.Fatalf("the logs fail although no rule is changed: %v\n%s", err, out)
 	}
@@ -40,12 +28,8 @@ func TestRecordedLogsNoticeEachRule(t *testing.T) {
 		}
 		t.Run(rule, func(t *testing.T) {
 			t.Parallel()
-			log, reason := early.firstNoticing(t, rule, *logFiles), unreachableRules[rule]
-			switch {
-			case log == "" && reason == "":
-				t.Errorf("no log notices that the rule begins at level %d", level-1)
-			case log != "" && reason != "":
-				t.Errorf("the log %q notices the rule: remove it from unreachableRules", log)
+			if early.firstNoticing(t, rule, *logFiles) == "" {
+				t.Errorf("no log notices that the rule begins at level %d: record a test that reaches it, or delete the rule if Step never asks for it", level-1)
 			}
 		})
 	}

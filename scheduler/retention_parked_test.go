@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"testing"
 )
@@ -64,7 +63,7 @@ func TestLiveFrom(t *testing.T) {
 		submitted(t, s, Submit{ID: fmt.Sprint("t", i)}, OK, "")
 	}
 	for _, page := range []int{1, 7, 100, 1000} {
-		var got, back []string
+		var got []string
 		for behind := uint64(0); ; {
 			last, more := s.LiveFrom(behind, page, func(x *TaskRecord) bool {
 				if x.ID != "t50" {
@@ -76,18 +75,6 @@ func TestLiveFrom(t *testing.T) {
 			if !more {
 				break
 			}
-		}
-		for below, more := uint64(math.MaxUint64), true; more; {
-			below, more = s.LiveBefore(below, page, func(x *TaskRecord) bool {
-				if x.ID != "t50" {
-					back = append(back, x.ID)
-				}
-				return x.ID != "t70"
-			})
-		}
-		slices.Reverse(back)
-		if !slices.Equal(got, back) {
-			t.Errorf("pages of %d, the newest first: %q", page, back)
 		}
 		if len(got) != n-1 || got[0] != "t0" || got[50] != "t51" || got[n-2] != "t99" {
 			t.Errorf("pages of %d: %d, %q", page, len(got), got)

@@ -13,7 +13,7 @@ type Start struct {
 }
 
 // NodeStarted records a start of a node. The code is Stale if the data folder of the node is an
-// outdated copy. The command needs the level NodeStarts.
+// outdated copy.
 type NodeStarted struct {
 	Node     string
 	Instance string // instance of the data folder, as in the address of the member

@@ -111,21 +111,3 @@ func (s *State) LiveFrom(behind uint64, look int, fn func(*TaskRecord) bool) (la
 	}
 	return last, false
 }
-
-// LiveBefore is LiveFrom in descending order, for tasks whose Order is less than below.
-func (s *State) LiveBefore(below uint64, look int, fn func(*TaskRecord) bool) (last uint64, more bool) {
-	at, _ := slices.BinarySearchFunc(s.live.entries, below, func(e liveEntry, order uint64) int { return cmp.Compare(e.order, order) })
-	last = below
-	on := true
-	for _, e := range slices.Backward(s.live.entries[:at]) {
-		switch {
-		case e.task == nil:
-			continue
-		case look == 0 || !on:
-			return last, true
-		}
-		look--
-		last, on = e.order, fn(e.task)
-	}
-	return last, false
-}

@@ -3,10 +3,9 @@ package scheduler
 // MaxTraceBytes limits TaskOptions.Trace. It is the size of a W3C traceparent.
 const MaxTraceBytes = 55
 
-// SetTrace adds the trace of the submitter to a command that has not been proposed yet. It does
-// nothing below the level Traces, because older nodes could not decode the command.
-func (s *State) SetTrace(c *Submit, traceparent string) {
-	if s.Level < Traces || traceparent == "" || len(traceparent) > MaxTraceBytes {
+// SetTrace adds the trace of the submitter to a command that has not been proposed yet.
+func (c *Submit) SetTrace(traceparent string) {
+	if traceparent == "" || len(traceparent) > MaxTraceBytes {
 		return
 	}
 	if c.Options == nil {

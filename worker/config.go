@@ -124,8 +124,6 @@ type Setup struct {
 	// change at most 1 MiB, and the worker returns attempts in namespaces with large
 	// values.
 	Parts Parts
-	// LargeResults and Messages have no effect.
-	LargeResults, Messages func() bool
 	// MaxChildren is the maximum number of child processes. Each one uses 20 to 30 MB. The
 	// default is 4 per slot, and at least 16. If it is lower than Slots, Slots applies. The large
 	// drafts of loops can have further processes.

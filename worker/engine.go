@@ -248,7 +248,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 			m.Work.DefaultEngine = req.defaultEngine
 		}
 		if req.omitsJSON && lacksJSON(m.Work) {
-			m.Needs = kinds.WithLevel(m.Needs, subtask.ArgumentsLevel)
+			m.Needs = kinds.WithLevel(m.Needs, kinds.ArgumentsLevel)
 		}
 		if i > 0 && slices.EqualFunc(x.Encoded, res.Submissions[i-1].Encoded, bytes.Equal) {
 			m.Work.Encoded = nil // see repeatsArguments

@@ -11,7 +11,6 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/run/subtask"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
@@ -91,7 +90,7 @@ func (e *cellExecutor) attachBeyond(subtasks []*api.Submit, room int) (chunks []
 		size -= argumentBytes(s)
 		s.Work.Inputs, s.Work.Encoded = nil, nil
 		s.Attached = &api.Attachments{Input: transfer.EncodeManifest(&m)}
-		s.Needs = kinds.WithLevel(s.Needs, subtask.ArgumentsLevel)
+		s.Needs = kinds.WithLevel(s.Needs, kinds.ArgumentsLevel)
 	}
 	return chunks, nil
 }

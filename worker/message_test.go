@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/run/subtask"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 )
@@ -14,7 +13,7 @@ import (
 func TestArgumentsHaveJSONOnlyIfAReceiverMayNeedIt(t *testing.T) {
 	l := start(t, withRealChildren)
 	l.onReport = settleReport
-	need := kinds.LevelCapability(subtask.ArgumentsLevel)
+	need := kinds.LevelCapability(kinds.ArgumentsLevel)
 	for _, engine := range namespace.Engines() {
 		for i, c := range []struct {
 			argument, parameter  string

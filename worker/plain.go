@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"farm/internal/run/sandbox"
-	"farm/internal/run/subtask"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/worker/internal/runner"
@@ -74,7 +73,7 @@ func (c *allowance) checkOpen() error {
 func (c *allowance) capabilities() []string {
 	list := c.grants.Capabilities()
 	if len(c.kinds) > 0 { // the leader adds these only for worker machines, but the worker of a node needs them too
-		list = append(list, kinds.LevelCapability(subtask.AttributesLevel), kinds.LevelCapability(subtask.LargeFilesLevel))
+		list = append(list, kinds.LevelCapability(kinds.AttributesLevel), kinds.LevelCapability(kinds.LargeFilesLevel))
 	}
 	if c.plain != nil {
 		list = append(list, kinds.NoSandboxCapability(c.plain.Owner))

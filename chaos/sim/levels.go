@@ -37,9 +37,6 @@ func (w *world) raiseToFloor() {
 	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
 }
 
-// firstCapabilityLevel is the lowest feature level that a worker machine has as a capability.
-const firstCapabilityLevel = 3
-
 // capabilities returns the sorted capabilities with which the worker registers. The third worker
 // belongs to the last release.
 func (k *worker) capabilities() []string {
@@ -51,7 +48,7 @@ func (k *worker) capabilities() []string {
 	if k.id == "w3" {
 		supported = scheduler.FloorLevel
 	}
-	for level := uint64(firstCapabilityLevel); level <= supported; level++ {
+	for level := uint64(kinds.FirstNeededLevel); level <= supported; level++ {
 		has = append(has, kinds.LevelCapability(level))
 	}
 	slices.Sort(has)

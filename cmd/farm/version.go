@@ -10,7 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/base/zones"
-	"farm/replica"
+	"farm/internal/work/feature"
 )
 
 // version is the version of this build. The linker sets it: -ldflags "-X
@@ -30,7 +30,7 @@ func versionText() string {
 
 // printVersion prints one line. Scripts take its words by their positions, so new words go to the end.
 func (a *app) printVersion() {
-	_, level := replica.WorkerLevels()
+	level := uint64(feature.Newest)
 	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s feature level %d\n",
 		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), level)
 }

@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"farm/internal/base/zones"
-	"farm/replica"
+	"farm/internal/work/feature"
 )
 
 // Scripts take words of the line by their positions, so the level follows all words of the releases.
 func TestVersionEndsWithTheLevel(t *testing.T) {
 	released := fmt.Sprintf("farm %s %s %s/%s %s", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
-	_, level := replica.WorkerLevels()
+	level := uint64(feature.Newest)
 	want := fmt.Sprintf("%s feature level %d\n", released, level)
 	for _, word := range []string{"version", "--version"} {
 		farmCommand(t.Context(), t, nil, "", word).check(t, 0, want, "")

@@ -6,7 +6,6 @@ package nsimport
 import (
 	"go/scanner"
 	"go/token"
-	"slices"
 	"strings"
 )
 
@@ -127,28 +126,4 @@ func closingBrackets(list []lexeme) map[int]int {
 		}
 	}
 	return closing
-}
-
-// Communicates reports whether a cell imports a namespace or the library, or uses farm.Wait or
-// farm.Send.
-func Communicates(src string) (found bool) {
-	if !strings.Contains(src, Prefix) && !strings.Contains(src, "farm") {
-		return false
-	}
-	eachImport(src, func(_, path string, _ int) { found = found || path == Library || strings.HasPrefix(path, Prefix) })
-	return found || usesFarm(src, "Wait", "Send")
-}
-
-// usesFarm reports whether a cell uses one of the given members of package farm.
-func usesFarm(src string, members ...string) (found bool) {
-	farm := map[string]bool{"farm": true} // the namespace may have imported it earlier
-	eachImport(src, func(alias, path string, _ int) {
-		if path == "farm" && alias != "" {
-			farm[alias] = true
-		}
-	})
-	for t := newTokens(src); !found && t.next(); {
-		found = farm[t.older.text] && t.last.kind == token.PERIOD && slices.Contains(members, t.now.text)
-	}
-	return found
 }

@@ -92,17 +92,6 @@ func (testScope) Import(alias string) Scope {
 	return nil
 }
 
-func TestCommunicates(t *testing.T) {
-	for src, want := range map[string]bool{
-		`import "ns/a"`: true, `import "farm/coord"`: true, `farm.Wait(x)`: true, `import f "farm"; f.Send("a", "F")`: true,
-		`import "farm"; wg.Wait()`: false, `"ns/op, farm.Wait"`: false,
-	} {
-		if got := Communicates(src); got != want {
-			t.Errorf("%s: got %v", src, got)
-		}
-	}
-}
-
 func FuzzList(f *testing.F) {
 	f.Add(`import (a "ns/x"; "ns/`)
 	f.Add(`import "ns/box"; func F( {; p := &box.m[1].x; box.F().Take()); farm.Wait(`)

@@ -65,9 +65,9 @@ func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
 		return nil, err
 	}
 	o := task.Options
-	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, methodLevel), deploymentLevel)
+	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, kinds.MethodsLevel), kinds.DeploymentsLevel)
 	if v.Slots > 0 {
-		needs = kinds.WithLevel(needs, ownSlotsLevel)
+		needs = kinds.WithLevel(needs, kinds.OwnSlotsLevel)
 	}
 	if a := o.Attached; a != nil {
 		a.PlainShared = nil // no worker reads a plain twin
@@ -168,7 +168,7 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 	if !callsMethod(s) || len(s.Attached.GetProgram()) > 0 {
 		return s
 	}
-	needs := kinds.WithLevel(s.Needs, methodLevel)
+	needs := kinds.WithLevel(s.Needs, kinds.MethodsLevel)
 	if s.Kind != "" && len(needs) == len(s.Needs) { // the usual call needs no copy
 		return s
 	}

@@ -9,13 +9,13 @@ import (
 	"farm/scheduler"
 )
 
-// withEngineNeed adds the need of engineLevel to a submission with a default engine.
+// withEngineNeed adds the need of kinds.EngineLevel to a submission with a default engine.
 func withEngineNeed(s *api.Submit) *api.Submit {
 	if s.Work.DefaultEngine == "" {
 		return s
 	}
 	needy := proto.CloneOf(s)
-	needy.Needs = kinds.WithLevel(s.Needs, engineLevel)
+	needy.Needs = kinds.WithLevel(s.Needs, kinds.EngineLevel)
 	return needy
 }
 

@@ -28,7 +28,7 @@ func checkKind(s *api.Submit) error {
 	w := s.Work
 	k := kinds.Of(s.Kind, w.Handler)
 	attached := attachedParts(s.Attached)
-	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(largeMessageLevel)) {
+	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(kinds.ArgumentsLevel)) {
 		attached = 0 // the scheduler checks that they are only the arguments
 	}
 	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
@@ -76,7 +76,7 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 
 // checkMethod is checkProcess for a program with a namespace.
 func checkMethod(s *api.Submit) error {
-	w, need := s.Work, kinds.LevelCapability(methodLevel)
+	w, need := s.Work, kinds.LevelCapability(kinds.MethodsLevel)
 	calls := len(w.Inputs)
 	if w.IsMessage {
 		calls = 1
@@ -103,12 +103,12 @@ func addKind(o *scheduler.TaskOptions, s *api.Submit) {
 	}
 }
 
-// checkJobKind returns an error unless a farm of the given level accepts a job with this kind of tasks.
-func checkJobKind(spec *api.JobSpec, level uint64) error {
+// checkJobKind returns an error unless a job can have this kind of tasks.
+func checkJobKind(spec *api.JobSpec) error {
 	k := kinds.Of(spec.Kind, spec.Handler)
 	parts := kinds.Function.If(spec.Call != "") | kinds.HandlerName.If(spec.Handler != "") | k.Needs&kinds.Input |
 		kinds.Argv.If(len(spec.Argv) > 0) | kinds.KeptFiles.If(spec.KeepFiles) | attachedParts(spec.Attached)
-	switch err := k.CheckLevel(level); {
+	switch err := k.CheckKnown(); {
 	case err != nil:
 		return err
 	case spec.Here != nil && k.Name != kinds.Command:

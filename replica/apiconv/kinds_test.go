@@ -46,7 +46,7 @@ func TestMistakesInProgramsAndCommands(t *testing.T) {
 func TestJobsOfCellsAndHandlersHaveNoAttachments(t *testing.T) {
 	shared := &api.Attachments{Shared: &api.Manifest{Size: 1, Hashes: make([]byte, 32)}}
 	for _, spec := range []*api.JobSpec{{Attached: shared}, {Handler: "h", Attached: shared}} {
-		if checkJobKind(spec, scheduler.NewestLevel) == nil {
+		if checkJobKind(spec) == nil {
 			t.Errorf("%v is accepted", spec)
 		}
 	}

@@ -229,7 +229,7 @@ func openJob(q *api.OpenJob) *Operation {
 		if q.Spec == nil {
 			return nil, errors.New("the job has no work")
 		}
-		err := checkJobKind(q.Spec, s.Level)
+		err := checkJobKind(q.Spec)
 		if err != nil {
 			return nil, err
 		}

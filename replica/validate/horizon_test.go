@@ -18,7 +18,7 @@ func TestHorizon(t *testing.T) {
 			s, _ := scheduler.Load(records{})
 			s.Advance(today)
 			s.Step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-			refusal, r := Command(c, func() (uint64, int64) { return s.Level, today }), s.Step(c)
+			refusal, r := Command(c, func() int64 { return today }), s.Step(c)
 			if valid := d <= most; (refusal == nil) != valid || (r.Code == scheduler.OK) != valid {
 				t.Errorf("%d ns as %+v: the node answers %v, and the scheduler %v", d, timing, refusal, r)
 			}

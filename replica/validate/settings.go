@@ -44,7 +44,7 @@ func rate(r *scheduler.Rate) *Refusal {
 	return count("burst", r.Burst, 0, uint32(min(scheduler.MaxRateCount, scheduler.MaxRatePeriod/interval)))
 }
 
-func schedule(c *scheduler.PutSchedule, farm Farm) *Refusal {
+func schedule(c *scheduler.PutSchedule, now Clock) *Refusal {
 	t := c.Task
 	switch {
 	case len(c.Spec) > scheduler.MaxSpec:
@@ -56,7 +56,7 @@ func schedule(c *scheduler.PutSchedule, farm Farm) *Refusal {
 	case t.Options != nil && (t.Options.At != 0 || t.Options.Deadline != 0 || len(t.Options.After) > 0):
 		return invalid("the task of schedule %s cannot have a start time, a date as its deadline, or dependencies", names.Quote(c.Name))
 	}
-	return cmp.Or(name(names.Name.UpTo(scheduler.MaxScheduleName), "schedule name", c.Name), task(t, farm))
+	return cmp.Or(name(names.Name.UpTo(scheduler.MaxScheduleName), "schedule name", c.Name), task(t, now))
 }
 
 func worker(c *scheduler.WorkerUp) *Refusal {

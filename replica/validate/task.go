@@ -16,15 +16,15 @@ import (
 )
 
 // child checks a task that the task parent submits.
-func child(parent string, c *scheduler.Submit, farm Farm) *Refusal {
+func child(parent string, c *scheduler.Submit, now Clock) *Refusal {
 	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") { // farm has derived the ID
-		return task(c, farm)
+		return task(c, now)
 	}
-	return Command(c, farm)
+	return Command(c, now)
 }
 
 // task checks a submission, except for its ID.
-func task(c *scheduler.Submit, farm Farm) *Refusal {
+func task(c *scheduler.Submit, now Clock) *Refusal {
 	switch {
 	case c.Timeout < 0:
 		return invalid("the timeout %v is negative: use a positive time, or 0 for the default", time.Duration(c.Timeout))
@@ -37,7 +37,7 @@ func task(c *scheduler.Submit, farm Farm) *Refusal {
 		count("number of retries", c.Retries, 0, scheduler.MaxRetries),
 		body("task", c.Body),
 		reference("job", c.Job),
-		options(c, farm))
+		options(c, now))
 }
 
 func body(noun string, b []byte) *Refusal {
@@ -47,7 +47,7 @@ func body(noun string, b []byte) *Refusal {
 	return nil
 }
 
-func options(c *scheduler.Submit, farm Farm) *Refusal {
+func options(c *scheduler.Submit, now Clock) *Refusal {
 	o := c.Options
 	switch {
 	case o == nil:
@@ -58,24 +58,23 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 		return invalid("the task has the unique key %s, but a task of a job cannot have one: give the job an ID instead", names.Quote(o.Unique.Key))
 	}
 	return cmp.Or(
-		kind(o, farm),
+		kind(o),
 		attachments(o.Attached),
 		requirements(o.Requires, c.Timeout),
 		lossLimit(o.FailAfterLosses),
 		optionalName("queue name", o.Queue),
 		uniqueKey(o.Unique),
-		times(&o.Timing, farm),
+		times(&o.Timing, now),
 		dependencies(c.ID, &o.Timing),
 		capabilities("the task requires", o.Needs, scheduler.MaxNeeds),
 		imports(c.Namespace, o.Sharing))
 }
 
-func kind(o *scheduler.TaskOptions, farm Farm) *Refusal {
+func kind(o *scheduler.TaskOptions) *Refusal {
 	if o.Work == "" {
 		return nil
 	}
-	level, _ := farm()
-	if err := kinds.OfNeeds(o.Work, o.Needs).CheckLevel(level); err != nil {
+	if err := kinds.OfNeeds(o.Work, o.Needs).CheckKnown(); err != nil {
 		return invalid("%v", err)
 	}
 	return nil
@@ -151,22 +150,22 @@ func uniqueKey(u *scheduler.UniqueKey) *Refusal {
 	return nil
 }
 
-func times(t *scheduler.Timing, farm Farm) *Refusal {
+func times(t *scheduler.Timing, now Clock) *Refusal {
 	return cmp.Or(
 		duration("backoff", t.Backoff, 0, scheduler.MaxBackoff),
 		duration("longest backoff", t.BackoffMax, t.Backoff, scheduler.MaxBackoff),
 		duration("deadline", t.Within, 0, int64(taskopts.MaxHorizon)),
 		duration("retention", cmp.Or(t.Keep, scheduler.MinKeep), scheduler.MinKeep, scheduler.MaxKeep),
-		date("deadline", t.Deadline, farm),
-		date("start time", t.At, farm))
+		date("deadline", t.Deadline, now),
+		date("start time", t.At, now))
 }
 
 // date checks a calendar time. 0 means none.
-func date(noun string, at int64, farm Farm) *Refusal {
+func date(noun string, at int64, now Clock) *Refusal {
 	if at == 0 {
 		return nil
 	}
-	if _, now := farm(); at < 0 || at-now > int64(taskopts.MaxHorizon) {
+	if at < 0 || at-now() > int64(taskopts.MaxHorizon) {
 		return invalid("the %s %s is out of range: use a time after 1970 and at most %d days ahead",
 			noun, time.Unix(0, at).UTC().Format(time.RFC3339), taskopts.MaxHorizon/(24*time.Hour))
 	}

@@ -26,28 +26,27 @@ type Refusal struct {
 // Result returns the refusal as an answer of the scheduler.
 func (r *Refusal) Result() scheduler.Result { return scheduler.Result{Code: r.Code, Detail: r.Message} }
 
-// Farm returns the feature level, and the calendar time in Unix nanoseconds. Only few requests need a
-// call, so it may take a lock.
-type Farm func() (level uint64, now int64)
+// Clock returns the calendar time in Unix nanoseconds. Only few requests need a call, so it may take a lock.
+type Clock func() int64
 
 // Command returns the first mistake in a command, or nil.
-func Command(c scheduler.Command, farm Farm) *Refusal {
+func Command(c scheduler.Command, now Clock) *Refusal {
 	switch c := c.(type) {
 	case *scheduler.As:
-		return Command(c.Command, farm)
+		return Command(c.Command, now)
 	case *scheduler.Submit:
-		return cmp.Or(name(names.ID, "task ID", c.ID), task(c, farm))
+		return cmp.Or(name(names.ID, "task ID", c.ID), task(c, now))
 	case *scheduler.OpenJob:
 		return cmp.Or(name(names.ID, "job ID", c.ID), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))
 	case *scheduler.OpenStep:
 		if c.Task == nil {
 			return name(names.ID, "step ID", c.ID)
 		}
-		return cmp.Or(name(names.ID, "step ID", c.ID), task(c.Task, farm))
+		return cmp.Or(name(names.ID, "step ID", c.ID), task(c.Task, now))
 	case *scheduler.SetQueue:
 		return queue(c)
 	case *scheduler.PutSchedule:
-		return schedule(c, farm)
+		return schedule(c, now)
 	case *scheduler.Deploy:
 		return deploy(c)
 	case *scheduler.CreateToken:
@@ -120,7 +119,7 @@ func changeOfExisting(c scheduler.Command) *Refusal {
 
 // Reports returns the commands for a message of a worker. An attempt fails if it submits a task that
 // Command would refuse.
-func Reports(x *leases.Session, m *api.FromWorker, farm Farm) ([]scheduler.Command, error) {
+func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]scheduler.Command, error) {
 	cmds, err := x.Commands(m)
 	if err != nil {
 		return nil, err
@@ -129,7 +128,7 @@ func Reports(x *leases.Session, m *api.FromWorker, farm Farm) ([]scheduler.Comma
 	for i, report := range m.Completes { // their commands come first
 		c := cmds[i].(*scheduler.Complete)
 		for n, s := range c.Submits {
-			if r := child(c.Task, s, farm); r != nil && c.Status == scheduler.Success {
+			if r := child(c.Task, s, now); r != nil && c.Status == scheduler.Success {
 				why := fmt.Errorf("submission %d, task %.200s: %s", n+1, s.ID, r.Message)
 				m.Completes[i], refused = leases.FailedReport(report, r.Code.String(), why), true
 				break

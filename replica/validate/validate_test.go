@@ -126,7 +126,7 @@ func TestAgreesWithScheduler(t *testing.T) {
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 		g.left = g.IntN(20)
 		c := g.command()
-		got, want := Command(c, func() (uint64, int64) { return s.Level, s.Today() }), s.Step(c)
+		got, want := Command(c, s.Today), s.Step(c)
 		switch {
 		case got == nil && (want.Code == scheduler.OK || want.Code == scheduler.NotFound): // NotFound: a dependency
 			continue

@@ -33,11 +33,6 @@ func WithRerunWarning(advice string) string {
 	return advice + "; a new job runs all inputs again, and repeats what they have done outside farm"
 }
 
-// JobNeedsLevel returns the reason why a farm below feature level 3 does not continue a cancelled job.
-func JobNeedsLevel(id string) string {
-	return WithRerunWarning(fmt.Sprintf("job %s is cancelled and may lack the end of its input, which a farm below feature level 3 does not record: upgrade all nodes to continue the job, or run it again with another ID", id))
-}
-
 // StoppedJob returns the sentence about a job that has reached its limit with the given number of failed inputs. The last
 // one is at position.
 func StoppedJob(id string, position uint64, failed int) string {

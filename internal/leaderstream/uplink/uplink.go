@@ -33,9 +33,7 @@ type Config struct {
 	Join   []string          // API addresses of one or more nodes
 	Token  *credential.Token // nil for an open farm
 	Level  uint64            // highest feature level that the worker supports
-	// LeastLevel has no effect.
-	LeastLevel uint64
-	Log        *slog.Logger
+	Log    *slog.Logger
 	// OnWelcome is called each time that a leader has accepted the worker. It can be nil.
 	OnWelcome func(leader string)
 	// Tunnel opens the connections to nodes instead of TCP. It can be nil.

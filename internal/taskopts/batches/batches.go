@@ -24,8 +24,6 @@ const (
 	YieldTime = 500 * time.Millisecond
 	// TrialTime is the time that all inputs of a trial have together, unless it can yield.
 	TrialTime = 2 * time.Second
-	// MaxFoldFailures is the number of failed fold tasks of a job from which the farm divides no more.
-	MaxFoldFailures = 100
 	// maxTrials is the number of attempts after which a large batch runs like any other. It ends the
 	// trials of a task that the farm cannot divide.
 	maxTrials = 3

@@ -78,13 +78,20 @@ func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatU
 
 const levelPrefix = "level:"
 
-// The levels that clients write into the needs of their work. Every worker machine has them, but they
-// are a part of stored tasks, schedules and deployments, and nodes recognize work by them.
+// Some work has the need level:N, which every worker meets. Such needs are a part of stored tasks, schedules and
+// deployments: nodes recognize work by some of them, and compare the others when a request is repeated. So these
+// numbers never change.
 const (
-	FailedFilesLevel = 4 // the task keeps its files when it fails
-	MethodsLevel     = 6 // the task calls a method
-	DeploymentsLevel = 7 // the task describes the program of a deployment
-	RepliesLevel     = 8 // the deployed program has replies or named timers
+	FirstNeededLevel = 3  // no task needs a lower level
+	AttributesLevel  = 4  // a bundle whose files have their modes
+	FailedFilesLevel = 4  // the option KeepFailedFiles
+	LargeFilesLevel  = 5  // a bundle of more than a gibibyte
+	MethodsLevel     = 6  // the call of a method
+	ArgumentsLevel   = 6  // a message whose arguments lack their JSON, or travel in chunks
+	DeploymentsLevel = 7  // each deployment, and the task that describes its program
+	RepliesLevel     = 8  // a request or its reply, and a deployed program with replies or named timers
+	OwnSlotsLevel    = 8  // a deployment with slots
+	EngineLevel      = 10 // a task with a default engine
 )
 
 // IsLevel reports whether a capability names a feature level.

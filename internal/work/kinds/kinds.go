@@ -46,7 +46,7 @@ const (
 // Kind describes one kind of work.
 type Kind struct {
 	Name  Name
-	Level uint64 // feature level from which a farm accepts it
+	Level uint64 // feature level from which the scheduler accepts it
 	Parts Parts  // parts that its tasks can have
 	Needs Parts  // parts that they must have
 	Right Right
@@ -95,13 +95,10 @@ func (k *Kind) Stated() string {
 // Known reports whether this build has the kind.
 func (k *Kind) Known() bool { return k.Level != math.MaxUint64 }
 
-// CheckLevel returns an error unless a farm of the given feature level accepts the kind.
-func (k *Kind) CheckLevel(level uint64) error {
-	switch {
-	case !k.Known():
+// CheckKnown returns an error unless this build has the kind.
+func (k *Kind) CheckKnown() error {
+	if !k.Known() {
 		return fmt.Errorf("the kind of work %.64q is unknown", k.Name)
-	case level < k.Level:
-		return fmt.Errorf("work of the kind %s needs feature level %d, but the farm has level %d: upgrade all nodes", k.Name, k.Level, level)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package kinds
 
 import (
-	"math"
 	"strings"
 	"testing"
 )
@@ -27,7 +26,7 @@ func TestOf(t *testing.T) {
 
 func TestUnknownKindIsRefused(t *testing.T) {
 	k := Of(strings.Repeat("x", 1000), "")
-	for _, err := range []error{k.Check(0), k.CheckLevel(math.MaxUint64)} {
+	for _, err := range []error{k.Check(0), k.CheckKnown()} {
 		if err == nil || !strings.Contains(err.Error(), "is unknown") || len(err.Error()) > 100 {
 			t.Errorf("%v", err)
 		}

@@ -50,7 +50,7 @@ func (k *Kind) Has(p Parts) bool { return k.Parts&p == p }
 func (k *Kind) Check(p Parts) error {
 	switch {
 	case !k.Known():
-		return k.CheckLevel(0)
+		return k.CheckKnown()
 	case p&^k.Parts != 0:
 		return fmt.Errorf("a task of the kind %s cannot have %s", k.Name, (p &^ k.Parts).first())
 	case k.Needs&^p != 0:

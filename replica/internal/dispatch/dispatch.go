@@ -94,8 +94,7 @@ func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, 
 // Start starts the goroutines of the dispatcher.
 func (d *Dispatcher) Start() { d.life.Run(d.run, d.followLeadership) }
 
-// followLeadership tells the dispatcher when this node begins or ceases to lead. The first
-// leader of a new cluster also chooses the cluster's ID.
+// followLeadership tells the dispatcher when this node begins or ceases to lead.
 func (d *Dispatcher) followLeadership(ctx context.Context) {
 	for {
 		select {
@@ -104,9 +103,6 @@ func (d *Dispatcher) followLeadership(ctx context.Context) {
 		case c := <-d.store.Log.Leadership():
 			d.log.Info("the leadership has changed", "leads", c.Leader, "term", c.Term)
 			d.SetLeading(c.Leader)
-			if c.Leader && d.store.Cluster() == "" {
-				d.store.Propose(&scheduler.FoundCluster{Cluster: store.NewClusterID()}, func(scheduler.Result, error) {})
-			}
 		}
 	}
 }

@@ -32,7 +32,7 @@ func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
 	if slices.ContainsFunc(d.store.Log.Servers(), func(s logtypes.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
 		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", h.Worker)
 	}
-	for level := uint64(scheduler.WorkerMachines); level <= h.Level; level++ { // stored tasks can need each of them
+	for level := uint64(kinds.FirstNeededLevel); level <= h.Level; level++ { // stored tasks can need each of them
 		h.Has = append(h.Has, kinds.LevelCapability(level))
 	}
 	slices.Sort(h.Has)

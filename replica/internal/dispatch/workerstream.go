@@ -181,7 +181,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		m.Completes[i] = prepared
 	}
-	cmds, err := validate.Reports(x.Session, m, d.store.LevelAndTime)
+	cmds, err := validate.Reports(x.Session, m, d.store.Clock.CalendarTime)
 	if err != nil {
 		return err
 	}

@@ -39,9 +39,6 @@ func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
 	return s, nil // ctx ends together with the caller's context, so no call of cancel is needed
 }
 
-// OwnLevel returns the feature level for the node's own worker.
-func (n *Router) OwnLevel() uint64 { return n.store.Level() }
-
 // OwnChunks returns the access of the node's own worker to the chunks of the farm.
 func (n *Router) OwnChunks() WorkerChunks { return WorkerChunks{n} }
 

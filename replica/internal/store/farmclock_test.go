@@ -11,7 +11,7 @@ import (
 func TestFarmClockFollowsThisMachine(t *testing.T) {
 	var s Clock
 	state := &scheduler.State{}
-	state.Level, state.Shift = scheduler.Calendar, int64(time.Hour)
+	state.Level, state.Shift = scheduler.FloorLevel, int64(time.Hour)
 	s.FollowState(state)
 	if d := time.Duration(clock.Now() - s.CalendarTime()).Abs(); d > time.Second {
 		t.Fatalf("the calendar is off by %v", d)

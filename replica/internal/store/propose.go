@@ -39,7 +39,7 @@ func (n *Store) Propose(cmd scheduler.Command, done func(scheduler.Result, error
 
 // checkCommand returns the refusal of a command that must not enter the log, or the code OK.
 func (n *Store) checkCommand(cmd scheduler.Command) scheduler.Result {
-	if r := validate.Command(cmd, n.LevelAndTime); r != nil {
+	if r := validate.Command(cmd, n.Clock.CalendarTime); r != nil {
 		return r.Result()
 	}
 	if !scheduler.CanLend(cmd) {
@@ -61,11 +61,6 @@ func (n *Store) proposeValid(cmd scheduler.Command, done func(logtypes.Result, e
 	defer uploadBuffers.Put(b)
 	*b = cmd.AppendTo((*b)[:0])
 	return n.Log.ProposeWeighted(*b, 0, done)
-}
-
-// LevelAndTime is the validate.Farm of this node.
-func (n *Store) LevelAndTime() (level uint64, now int64) {
-	return n.Level(), n.Clock.CalendarTime()
 }
 
 // Encode returns the encoding of a command for the log. The commands of small tasks fit into

@@ -7,13 +7,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// attributesLevel is the level that a task needs if its bundles have the second format, with the modes of files and
-// the order of their times.
-const attributesLevel = 4
-
 // NeedAttributes adds that need to a task.
 func NeedAttributes(msg *api.Submit) {
-	msg.Needs = kinds.WithLevel(msg.Needs, attributesLevel)
+	msg.Needs = kinds.WithLevel(msg.Needs, kinds.AttributesLevel)
 }
 
 // HasAttributes reports whether a parcel is a bundle of the second format. p can be nil.

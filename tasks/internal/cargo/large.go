@@ -8,9 +8,6 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// largeFilesLevel is the level that a task with a large bundle needs.
-const largeFilesLevel = 5
-
 // IsLarge reports whether a parcel is a large bundle. p can be nil.
 func (p *Parcel) IsLarge() bool {
 	switch {
@@ -25,6 +22,6 @@ func (p *Parcel) IsLarge() bool {
 // AskForSize adds the need for large bundles to a task if one of its parcels is large. The parcels can be nil.
 func AskForSize(msg *api.Submit, parcels ...*Parcel) {
 	if slices.ContainsFunc(parcels, (*Parcel).IsLarge) {
-		msg.Needs = kinds.WithLevel(msg.Needs, largeFilesLevel)
+		msg.Needs = kinds.WithLevel(msg.Needs, kinds.LargeFilesLevel)
 	}
 }

@@ -21,12 +21,9 @@ import (
 // and refuses calls only if the leader names a member that supports less than the floor. Otherwise the
 // calls wait for the level, as they would wait for an election.
 
-// ownLevel is the feature level of this version of farm.
-const ownLevel = feature.Floor + 1
-
 // userAgent tells the nodes the level of a client or handler worker, so that a later release can refuse
 // it clearly. gRPC sends it once for each stream, and adds its own name and version.
-var userAgent = fmt.Sprintf("farm-level/%d", ownLevel)
+var userAgent = fmt.Sprintf("farm-level/%d", feature.Newest)
 
 // oldFarmError is the refusal of a farm whose nodes cannot reach feature.Floor.
 type oldFarmError struct {

@@ -24,16 +24,11 @@ type suite struct {
 }
 
 // Run tests the farm at the given addresses. The farm can have other workers and tasks.
-func Run(t *testing.T, addrs ...string) { RunExcept(t, nil, addrs...) }
-
-// RunExcept is Run without the named tests.
-func RunExcept(t *testing.T, except []string, addrs ...string) {
+func Run(t *testing.T, addrs ...string) {
 	s := &suite{addrs: addrs}
 	s.Client = s.dial(t)
 	for _, c := range cases() {
-		if !slices.Contains(except, c.name) {
-			t.Run(c.name, func(t *testing.T) { c.test(t, s) })
-		}
+		t.Run(c.name, func(t *testing.T) { c.test(t, s) })
 	}
 }
 

@@ -190,7 +190,7 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 			x.addProgram(request)
 		}
 		if t.Encoded != nil {
-			request.Needs = kinds.WithLevel(request.Needs, subtask.ArgumentsLevel)
+			request.Needs = kinds.WithLevel(request.Needs, kinds.ArgumentsLevel)
 		}
 		total = s.bytes + proto.Size(request) - sizeOf(t.Encoded) // the arguments of a message can travel apart
 		return total, nil
@@ -210,15 +210,15 @@ func (x *execution) addProgram(m *api.Submit) {
 	m.Needs = slices.Sorted(slices.Values(slices.Concat(m.Needs, x.attempt.Assign.Grants)))
 	m.Work.FileAttributes = x.attempt.Work.FileAttributes
 	if m.Work.FileAttributes && x.attached.Shared != nil {
-		m.Needs = kinds.WithLevel(m.Needs, subtask.AttributesLevel)
+		m.Needs = kinds.WithLevel(m.Needs, kinds.AttributesLevel)
 	}
 	shared := x.attached.Shared
 	if shared.GetSize() > bundle.MaxSmallBytes {
-		m.Needs = kinds.WithLevel(m.Needs, subtask.LargeFilesLevel)
+		m.Needs = kinds.WithLevel(m.Needs, kinds.LargeFilesLevel)
 		shared = nil // the farm adds those of the parent; their manifest would fill the report
 	}
 	if m.Namespace != "" {
-		m.Needs = kinds.WithLevel(m.Needs, subtask.MethodLevel)
+		m.Needs = kinds.WithLevel(m.Needs, kinds.MethodsLevel)
 	}
 	if m.Work.IsMessage { // the farm adds the attachments of the parent
 		return
@@ -230,7 +230,7 @@ func (x *execution) addProgram(m *api.Submit) {
 	m.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()
 	if x.attempt.JobSpec.GetKeepFailedFiles() {
 		m.Work.KeepFailedFiles = true
-		m.Needs = kinds.WithLevel(m.Needs, subtask.FailedFilesLevel)
+		m.Needs = kinds.WithLevel(m.Needs, kinds.FailedFilesLevel)
 	}
 	m.Work.Call = cmp.Or(m.Work.Call, x.attempt.JobSpec.GetCall())
 }

@@ -7,7 +7,6 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/run/program/protocol"
-	"farm/internal/run/subtask"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/internal/work/kinds"
@@ -54,7 +53,7 @@ func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
 		return frame.ErrInvalid
 	}
 	for _, task := range []*api.Submit{s.list[i], m} {
-		task.Needs = kinds.WithLevel(task.Needs, subtask.ReplyLevel)
+		task.Needs = kinds.WithLevel(task.Needs, kinds.RepliesLevel)
 	}
 	s.replies = append(s.replies, m.Id)
 	return nil

@@ -17,7 +17,7 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/front/console"
 	"farm/internal/resources"
-	"farm/replica"
+	"farm/internal/work/feature"
 	"farm/worker"
 )
 
@@ -75,7 +75,7 @@ type greeter struct {
 }
 
 func (greeter) Locate(context.Context, *api.LocateRequest) (*api.Location, error) {
-	_, level := replica.WorkerLevels()
+	level := uint64(feature.Newest)
 	return &api.Location{Leads: true, Cluster: "c", Level: level}, nil
 }
 

@@ -23,9 +23,9 @@ import (
 	"farm/internal/credential"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/resources/offer"
+	"farm/internal/work/feature"
 	"farm/internal/work/label"
 	"farm/internal/work/names"
-	"farm/replica"
 	"farm/tasks"
 	"farm/worker"
 )
@@ -181,16 +181,14 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	out := &lineQueue{to: a.io.Out} // it can lead to the reader of the log
 	defer out.flush()
 	ready := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
-	least, newest := replica.WorkerLevels()
-	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: newest, LeastLevel: least, Log: o.log, Tunnel: o.dialer(),
+	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: feature.Newest, Log: o.log, Tunnel: o.dialer(),
 		OnWelcome: func(leader string) {
 			o.log.Info("this worker is connected", "worker", o.name, "leader", leader, "version", a.version)
 			service.send("STATUS=worker " + o.name)
 			ready()
 		}})
-	always := func() bool { return true } // the farm has at least the level least
 	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: label.Capabilities(o.labels),
-		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil }, LargeResults: always, Messages: always,
+		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil },
 		CPUs: o.offer.CPUs, Memory: o.offer.Memory, Resources: o.offer.Units, Allow: o.allow,
 		Limits: worker.Limits{DrainTimeout: o.drainTimeout, Patience: o.patience}, Logger: o.log})
 	if err != nil {
