@@ -8,7 +8,7 @@ import (
 // The transcripts have these further commands and words for objects:
 //
 //	secure                              secure the farm
-//	token NAME                          create a token with the role call; any command can have the word token=NAME
+//	token NAME [run]                    create a token with the role call, or run; any command can have the word token=NAME
 //	deploy PATTERN[=TYPE],... code=PART methods=METHOD,METHOD [widens=PATTERN] [slots=N] [force]
 //	undeploy PATTERN [force]
 //	call ID ns=N method=METHOD [delay=SECONDS] [detached]
@@ -25,7 +25,11 @@ func (p *player) objectCommand(name string) Command {
 	case "secure":
 		return secureAtOnce
 	case "token":
-		return &CreateToken{Grant: Grant{Name: name, Key: testKey(name), Role: RoleCall, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
+		c := &CreateToken{Grant: Grant{Name: name, Key: testKey(name), Role: RoleCall, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
+		if f.has("run") {
+			c.Role = RoleRun
+		}
+		return c
 	case "deploy":
 		return p.deploy(strings.Split(name, ","))
 	case "undeploy":

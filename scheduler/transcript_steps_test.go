@@ -8,7 +8,9 @@ import "fmt"
 //	       [every=SECONDS]                  with --store-every
 //	halt ID                                 stop it after its round
 //	rounds ID                               show its progress, see showRounds
+//	seats ID                                show the slots that it keeps
 //	drafts NS ...                           show the drafts that the running tasks of namespaces continue
+//	complete @NS                            report the first task in the line of a namespace
 //	complete ID [nodraft=CAUSE]             the worker lacks the draft; by default it names the assigned one
 func (p *player) loopCommand(id string) Command {
 	switch f := p.f; f.words[0] {
@@ -35,6 +37,16 @@ func (p *player) showRounds() []string {
 	}
 	if x.Overwrites != "" {
 		out = append(out, "overwritten: "+x.Overwrites)
+	}
+	return out
+}
+
+func (p *player) showSeats() (out []string) {
+	for _, k := range p.s.steps.open[p.f.words[1]].foothold.seats {
+		out = append(out, fmt.Sprintf("%s: %d slots against a lower priority, %d against its own", k.worker, k.slots, k.share))
+	}
+	if out == nil {
+		return []string{"none"}
 	}
 	return out
 }

@@ -240,6 +240,8 @@ func (p *player) do() (out []string) {
 		return p.versions()
 	case "rounds":
 		return p.showRounds()
+	case "seats":
+		return p.showSeats()
 	case "drafts":
 		return p.showDrafts()
 	case "explain":
@@ -432,6 +434,9 @@ func (p *player) submit(id string) Command {
 
 func (p *player) complete(id string) Command {
 	f := p.f
+	if namespace, isHead := strings.CutPrefix(id, "@"); isHead {
+		id = p.s.Head(namespace).ID
+	}
 	c := &Complete{Task: id, Status: Success, Delta: p.change(), Outcome: make([]byte, f.number("out", 0)), Duration: f.number("took", 1000) * 1e6}
 	if t := p.s.Task(id); t != nil {
 		c.Attempt, c.Worker, c.Incarnation, c.Epoch = t.Attempt, t.Worker, t.Incarnation, t.Epoch
