@@ -158,6 +158,25 @@ func TestWaitsFor(t *testing.T) {
 	want(Demand{Queue: "q"}, Paused, "queue q, it is paused")
 }
 
+// A limiter without candidates has no timer, so nothing unblocks it when its rate allows the next task.
+func TestWaitNamesNoRateThatHasAllowedIt(t *testing.T) {
+	limits := Limits{Rate: Rate{Count: 1, Period: second}}
+	for _, settings := range []Settings{{Limits: limits}, {KeyLimits: limits}} {
+		p, d := New(newMemoryStore()), Demand{Queue: "q", Key: "k"}
+		addWorker(p, "w", Capacity{Slots: 1})
+		p.SetQueue("q", settings, true)
+		addTask(p, 1, d)
+		start(p, Preference{})
+		x := addTask(p, 2, d)
+		p.Dequeue(x)
+		p.SetTime(2 * second)
+		p.Expire()
+		if got := p.Describer().WaitsFor(x); p.Obstacle(x) != NoWorker || got != "a worker, all are busy or draining" {
+			t.Errorf("with %+v, the task waits for %q (%d)", settings, got, p.Obstacle(x))
+		}
+	}
+}
+
 func TestWaitNamesOnlyLevelsThatExcludeAWorker(t *testing.T) {
 	p := New(newMemoryStore())
 	addWorker(p, "h", Capacity{}, "handler:resize")
