@@ -1,11 +1,11 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
 
+	"farm/internal/dev/seeds"
 	"farm/scheduler/internal/placement"
 )
 
@@ -16,6 +16,10 @@ func (s *State) ScaleRetention(divisor uint64) {
 	s.retention.limits.failures.count = s.retention.limits.class.count * (MaxFailed / MaxFinished)
 	s.retention.limits.keep.count = s.retention.limits.class.count * (MaxWithKeep / MaxFinished)
 }
+
+// HasUsualSeed reports whether the generated cases are those of the gate. Only these must meet each
+// rare situation, because other seeds can miss one by chance.
+func HasUsualSeed() bool { return seeds.Chosen() == 1 }
 
 // These helpers serve the generated histories.
 var (
@@ -28,14 +32,9 @@ var (
 	UploadOf      = uploadOf
 	WorkOptions   = workOptions
 
-	DescribeEffect    = Effect.describe
-	HasPendingChanges = (*State).hasPendingChanges
-	IsWithheld        = (*TaskRecord).isWithheld
-	UseUpPortions     = (*State).useUpPortions
+	DescribeEffect = Effect.describe
+	UseUpPortions  = (*State).useUpPortions
 )
-
-// RenewPortionOfRetries lets the present entry choose workers for retries, also after UseUpPortions.
-func RenewPortionOfRetries(s *State) { s.entry.spent[avoiding] = 0 }
 
 // StepOf returns the ID of the step or loop to which a task belongs, or "".
 func StepOf(t *TaskRecord) string {
@@ -44,12 +43,6 @@ func StepOf(t *TaskRecord) string {
 	}
 	return t.link().id
 }
-
-// IsLimited reports whether the queue, key or job of a live task has a limit, even if it is not reached.
-func IsLimited(t *TaskRecord) bool { return t.placing.Joined() && t.placing.Limited() }
-
-// IsPlacedBefore reports whether a task waits ahead of another one with its priority.
-func IsPlacedBefore(t, other *TaskRecord) bool { return t.place().Before(other.place()) }
 
 // MemoryForSmallPortions is the greatest limit with which each portion has one task.
 const MemoryForSmallPortions = portionPart * (taskMemory - 1)
@@ -85,54 +78,14 @@ func checkSeats(s *State) error {
 	return nil
 }
 
-// NextDeadlineWithoutReviews is like State.NextDeadline, but ignores the reviews of footholds.
-func NextDeadlineWithoutReviews(s *State) int64 {
-	holders := s.footholds.draftHolders
-	defer func() { s.footholds.draftHolders = holders }()
-	s.footholds.draftHolders = &draftHolders{steps: &stepStore{}}
-	return s.NextDeadline()
-}
-
-// Seat is the part of a worker that a loop keeps.
-type Seat struct {
-	Priority     int32
-	Slots, Share int
-}
-
-// From returns the number of slots that are kept from a priority.
-func (s Seat) From(priority int32) int {
-	return map[int]int{-1: s.Slots, 0: s.Share}[cmp.Compare(priority, s.Priority)]
-}
-
-// SeatsOf returns the seats of a loop by their workers.
-func SeatsOf(s *State, loop string) map[string]Seat {
-	seats := map[string]Seat{}
+// KeptSlots returns the number of slots that a loop keeps from lower priorities.
+func KeptSlots(s *State, loop string) (slots int) {
 	if x := s.steps.open[loop]; x != nil {
 		for _, k := range x.foothold.seats {
-			seats[k.worker] = Seat{x.foothold.priority, k.slots, k.share}
+			slots += k.slots
 		}
 	}
-	return seats
-}
-
-// IsShutOutByShares reports whether a candidate has workers, but loops with its priority have all their slots as shares.
-func IsShutOutByShares(s *State, t *TaskRecord) (isShutOut bool) {
-	for _, w := range s.workers.list {
-		if !t.placing.IsCandidate() || !w.place.Suits(&t.placing) {
-			continue
-		}
-		shares := 0
-		for _, x := range s.steps.loops {
-			if x.foothold.priority == t.Priority {
-				shares += x.foothold.seatOn(w.ID).share
-			}
-		}
-		if shares < int(w.Slots) {
-			return false
-		}
-		isShutOut = true
-	}
-	return isShutOut
+	return slots
 }
 
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
@@ -142,23 +95,10 @@ func WaitsForItsHolder(s *State, t *TaskRecord) bool {
 	return s.DraftOf(t).Count > 0 || isLaidOut
 }
 
-// IsOfLostStretch reports whether a live task only waits for the portion that removes it with its stretch.
-func IsOfLostStretch(s *State, t *TaskRecord) bool { return s.steps.isDropped(t) }
-
 // IsQueuePaused reports whether the queue of a submission is paused.
 func IsQueuePaused(s *State, c *Submit) bool {
 	q := s.placement.Queue(c.Options.queue())
 	return q != nil && q.IsPaused()
-}
-
-// CapacityOf returns the number of tasks that an empty worker would get, including those in advance.
-func CapacityOf(w *Worker) int { return int(w.Slots) * (1 + w.ahead()) }
-
-// WantSpread lets a loop store its stretch after the present round, at any level.
-func WantSpread(s *State, loop string) {
-	if h := &s.steps.open[loop].stretch; h.phase == drafting {
-		h.wanted = bySpareWorker
-	}
 }
 
 // KeepInLog follows a command. If that has begun a loop with stretches, no round of the loop opens a sprint.
@@ -170,23 +110,4 @@ func KeepInLog(s *State, command Command) {
 	if x := s.steps.open[c.ID]; x != nil && x.stretch.isUsed() {
 		x.stretch.rest.skip(maxRounds)
 	}
-}
-
-// RecordSenders lets each live message know its sender, at any level.
-func RecordSenders(s *State) {
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Parent != "" }) {
-		if parent := s.Task(t.Parent); parent != nil {
-			t.recordSender(parent, recordedSequels)
-			s.memory.count(t)
-		}
-	}
-}
-
-// ForgetMarks removes the marks of a loop, so that no change of its variables refuses it.
-func ForgetMarks(s *State, loop string) { s.steps.removeMarks(s.steps.find(loop)) }
-
-// OverlapsOtherEnd reports whether a command would remove a loop whose undo goes on, or the other way round.
-func OverlapsOtherEnd(s *State, c *ChangeStep) bool {
-	x := s.steps.open[c.ID]
-	return x != nil && x.isLoop() && x.otherEndAllowed(c, separateEnds).Code != OK
 }

@@ -38,7 +38,7 @@ func newCautionWatch() *cautionWatch {
 }
 
 func (w *cautionWatch) follow(h *history, e *event) {
-	if h.s.Level < 11 {
+	if e.command == entryBegins && len(e.effects) == 0 { // it is costly to read all failures
 		return
 	}
 	for _, x := range e.effects {

@@ -21,6 +21,19 @@ const (
 // on which each attempt succeeds. Then an operator removes what the status names, and nothing else.
 // Work that remains after that would wait for ever, and unseen.
 func (h *history) end() {
+	h.beginEnd()
+	for h.finishWork(); len(h.unfinished()) > 0; h.finishWork() {
+		if !h.solveProblems() {
+			h.fail(unseenStandstill, "%s", strings.Join(h.unfinished(), "; "))
+			return
+		}
+	}
+	h.restartReplica()
+	h.checkLeaks()
+}
+
+// beginEnd ends all disturbances.
+func (h *history) beginEnd() {
 	h.dice, h.actor = dice(h.plan.seed).with("end"), h.tokens["admin"]
 	h.plan = h.plan.without("busy entry", "shared entry", "outage", "repeated report", "abandoned upload", "new leader")
 	h.log("the end")
@@ -30,14 +43,6 @@ func (h *history) end() {
 		h.wait(200 * second)
 	}
 	h.heal()
-	for h.finishWork(); len(h.unfinished()) > 0; h.finishWork() {
-		if !h.solveProblems() {
-			h.fail(unseenStandstill, "%s", strings.Join(h.unfinished(), "; "))
-			return
-		}
-	}
-	h.restartReplica()
-	h.checkLeaks()
 }
 
 func (h *history) heal() {

@@ -44,8 +44,7 @@ type history struct {
 	sprinters   map[uint64]*sprinter // by the number of their sprint
 	model       modelLoop
 
-	eventCount int
-	edit       func(Command) // changes each command before it is applied, or is nil
+	edit func(Command) // changes each command before it is applied, or is nil
 
 	promises       []promise
 	orderAtUpgrade uint64
@@ -55,9 +54,6 @@ type history struct {
 	tookEffect     map[string]bool // by action and feature
 	tracing        bool
 	trace          []string
-
-	hasStretches, hasChangingWorkers bool // see changingWorkers
-	hasKeepingLoops, hasOtherWorkers bool // see keptSlots
 }
 
 type replica struct {
@@ -79,7 +75,7 @@ type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
 	return []promise{
-		newMail(), newInputOrder(), newTurns(), &commonTurns{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(),
+		newLedger(), newMail(), inputOrder{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(),
 		jobFailures{}, exactModel{}, &markWatch{loops: map[string]*watchedLoop{}}, newCautionWatch(),
 	}
 }
@@ -100,7 +96,7 @@ type fault struct {
 }
 
 func newHistory(p *plan, level uint64) *history {
-	return &history{plan: p, level: level, isAlone: level < NewestLevel, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
+	return &history{plan: p, level: level, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
 		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, drafts: map[AttemptRef]Draft{}, tookEffect: map[string]bool{},
 		sprinters: map[uint64]*sprinter{}, model: modelLoop{drafts: map[modelDraft]uint64{}}}
 }
@@ -187,9 +183,6 @@ func (h *history) start(records *records) {
 	h.nextEntry()
 }
 
-// shortenedBackoffs is the situation in which the ID of a task decides how much its backoff is shortened.
-const shortenedBackoffs = "shortened backoffs"
-
 func (h *history) load(records *records) *replica {
 	r := &replica{records: records.clone()}
 	var err error
@@ -199,17 +192,13 @@ func (h *history) load(records *records) *replica {
 	if h.crowded {
 		r.state.ScaleRetention(MaxFinished / 5)
 	}
-	if !h.plan.allows(shortenedBackoffs) {
-		r.state.KeepFullBackoffs()
-	}
 	return r
 }
 
 // restartReplica compares the records of the replicas, and loads the second one again.
 func (h *history) restartReplica() bool {
 	h.nextEntry()
-	if h.isAlone || h.wouldDiverge() {
-		h.nextEntry()
+	if h.isAlone {
 		return false
 	}
 	for _, r := range h.replicas {
@@ -229,18 +218,6 @@ func (h *history) restartReplica() bool {
 	return true
 }
 
-// wouldDiverge reports whether a restart could meet a fault of the closed level 9: a deployed call
-// keeps its share although its loop has changed its demand.
-func (h *history) wouldDiverge() bool {
-	return h.s.Level == 9 && slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
-		round, _, _ := h.s.RoundOf(t)
-		return round > 0 && t.Parent != "" && t.Deployment() != nil
-	})
-}
-
-// putOffRetries is the situation in which a busy entry leaves the choice of a worker for a retry to the next entry.
-const putOffRetries = "put-off retries"
-
 // nextEntry ends a log entry, and begins another.
 func (h *history) nextEntry() {
 	h.index.Applied(h.s)
@@ -251,9 +228,6 @@ func (h *history) nextEntry() {
 		r.state.Advance(h.now)
 		if isBusy {
 			UseUpPortions(r.state)
-		}
-		if isBusy && !h.plan.allows(putOffRetries) {
-			RenewPortionOfRetries(r.state)
 		}
 	}
 	h.follow(entryBegins, Result{Code: OK})
@@ -312,9 +286,6 @@ func isSeenByUsers(c Command, r Result) bool {
 
 // send is do for a client or worker, which supplies missing chunks and repeats its command.
 func (h *history) send(token string, c Command) bool {
-	if h.avoids(c) {
-		return false
-	}
 	r := h.do(WithToken(token, c))
 	if r.Code == Missing && !h.happens("abandoned upload", 4) {
 		if !r.Passing {
@@ -328,26 +299,11 @@ func (h *history) send(token string, c Command) bool {
 	return r.Code == OK
 }
 
-// avoids reports whether a command would lead to a situation that the plan does not allow.
-func (h *history) avoids(c Command) bool {
-	if !h.plan.allows(changingWorkers) && h.mixesStretchesAndWorkers(c) {
-		return true
-	}
-	if !h.plan.allows(keptSlots) && h.mixesLoopsAndWorkers(c) {
-		return true
-	}
-	if !h.plan.allows("ID of a removed task") && slices.ContainsFunc(claimedIDs(c), h.isDismissed) {
-		return true
-	}
-	return !h.plan.allows("removed failure of a job") && h.isFailureOfJob(removedBy(c))
-}
-
 // request sends a command of the action's user, and reports whether the farm has accepted it.
 func (h *history) request(c Command) bool { return h.send(h.actor, c) }
 
 // follow passes the effects of a command to the workers and the promises.
 func (h *history) follow(c Command, r Result) {
-	h.eventCount++
 	e := &event{command: c, result: r, effects: h.s.Effects()}
 	for _, r := range h.replicas[1:] {
 		if other := r.state.Effects(); !slices.EqualFunc(e.effects, other, sameEffect) {
@@ -379,7 +335,7 @@ func (h *history) wait(nanoseconds int64) bool {
 	h.log("  %s later", describeTime(nanoseconds))
 	end := h.now + nanoseconds
 	for i := 0; i < maxTicks && !h.happens("outage", 3); i++ {
-		if at := h.nextTick(); at != 0 && at < end {
+		if at := h.s.NextDeadline(); at != 0 && at < end {
 			h.now = max(h.now, at)
 			h.nextEntry()
 		}
@@ -387,15 +343,6 @@ func (h *history) wait(nanoseconds int64) bool {
 	h.now = max(h.now, end)
 	h.nextEntry()
 	return true
-}
-
-// nextTick returns the time at which the leader proposes an entry, or 0. A comparison of levels needs
-// the same entries in both farms. So a plan without keptSlots has none for the mere review of a foothold.
-func (h *history) nextTick() int64 {
-	if !h.plan.allows(keptSlots) {
-		return NextDeadlineWithoutReviews(h.s)
-	}
-	return h.s.NextDeadline()
 }
 
 // catchUp adds entries until no portion is pending.

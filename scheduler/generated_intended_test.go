@@ -1,52 +1,39 @@
 package scheduler_test
 
 import (
-	"slices"
 	"strings"
+
+	. "farm/scheduler"
 )
 
-// levelPair is a level and the one before it.
-type levelPair struct {
-	newer       uint64
+// openLevel has all in which the open level differs from the level of the last release. A release
+// empties it.
+var openLevel = levelChange{}
+
+// levelChange describes a level by comparison with the one before it.
+type levelChange struct {
 	newFeatures []string // the actions and features that the older level lacks
-	rows        []intendedDifference
+	intended    []intendedDifference
 
-	// avoided has the features and situations that occur only in the histories of the rows. Among all
-	// other features, they would end too many histories, or have consequences that no row can compute.
+	// avoided has the features that occur only in the histories of an intended difference, because
+	// they would excuse too many of the mixed histories.
 	avoided []string
-	// avoidedInTurn has the ways to avoid a situation that needs several features. Each mixed history
-	// lacks the features of one way. The first way must suit every subject.
-	avoidedInTurn [][]string
+
+	planted func(Command) // imitates a rule by changing the commands of the newer farm, or is nil
 }
 
-// mixedPlan returns the plan of a history with all features that the pair does not avoid.
-func (pair *levelPair) mixedPlan(seed uint64) *plan {
-	p := newPlan(seed).without(pair.avoided...)
-	if len(pair.avoidedInTurn) == 0 {
-		return p
-	}
-	way := pair.avoidedInTurn[seed%uint64(len(pair.avoidedInTurn))]
-	isOfSubject := func(feature string) bool { return slices.Contains(p.subject.features, feature) }
-	if slices.ContainsFunc(way, isOfSubject) {
-		way = pair.avoidedInTurn[0]
-	}
-	return p.without(way...)
-}
-
-// intendedDifference is a change that a level makes on purpose.
+// intendedDifference is a change that the open level makes on purpose. It says only when the levels
+// may differ. Its transcript says how.
 type intendedDifference struct {
-	reason      string
-	ordinaryUse string // a test with the use that was right before, and that the change must not break
-	needs       string // all actions, features and situations of the row's own histories
-	seed        uint64 // at which the search for one with the difference begins, to save time
+	reason     string
+	transcript string // shows the new rule, and the nearest use that the rule must not change
+	needs      string // all actions and features of its own histories, separated by ", "
 
-	// expect puts into want the values that the newer level must show after an event, including
-	// those of all consequences. It cannot see that level, so it has to compute them.
-	expect func(e *evidence, want view)
+	// occurs reports whether the new rule applies to an event. It sees only the older farm, after
+	// the event. From then on, the farms may differ.
+	occurs func(older *history, e *event) bool
 }
 
-func (row *intendedDifference) subject() *subject {
-	return &subject{name: row.needs, frequent: strings.Split(row.needs, ", "), isPure: true}
+func (d *intendedDifference) subject() *subject {
+	return &subject{name: d.needs, frequent: strings.Split(d.needs, ", "), isPure: true}
 }
-
-var levelPairs = []*levelPair{&level10, &level11}

@@ -192,18 +192,6 @@ func (h *history) pickRemovedID() string {
 	return h.pick("removed", idsOf(slices.DeleteFunc(h.finished(), isOther)))
 }
 
-// isDismissed reports whether an ID belongs to a removed task that its job keeps.
-func (h *history) isDismissed(id string) bool {
-	t := h.s.Task(id)
-	return t != nil && t.Handling() == Dismissed
-}
-
-// isFailureOfJob reports whether an ID belongs to a failed or cancelled task of a job.
-func (h *history) isFailureOfJob(id string) bool {
-	t := h.s.Task(id)
-	return t != nil && t.Job != "" && t.State.Final() && t.State != Succeeded
-}
-
 // removedBy returns the ID of the task that a command asks to remove, or "".
 func removedBy(command Command) string {
 	switch c := command.(type) {
@@ -213,36 +201,6 @@ func removedBy(command Command) string {
 		return c.ID
 	}
 	return ""
-}
-
-// submissionsIn returns the task or the subtasks that a command submits.
-func submissionsIn(command Command) []*Submit {
-	switch c := command.(type) {
-	case *Submit:
-		return []*Submit{c}
-	case *Complete:
-		return c.Submits
-	}
-	return nil
-}
-
-// claimedIDs returns the IDs that a command wants for new tasks.
-func claimedIDs(command Command) (ids []string) {
-	for _, c := range submissionsIn(command) {
-		ids = append(ids, c.ID)
-	}
-	switch c := command.(type) {
-	case *OpenStep:
-		ids = append(ids, c.ID)
-		for i := range c.Group {
-			ids = append(ids, fmt.Sprint(c.ID, "-", i))
-		}
-	case *Replace:
-		for _, it := range c.Items {
-			ids = append(ids, it.ID)
-		}
-	}
-	return ids
 }
 
 // retryJob sends the commands that the leader derives from a retry. The job can be nil.
@@ -322,7 +280,7 @@ func (f jobFailures) follow(h *history, e *event) {
 		}
 	}
 	id := removedBy(e.command)
-	if f[id] == nil || e.result.Code != OK || h.s.Level < h.level {
+	if f[id] == nil || e.result.Code != OK {
 		return
 	}
 	j := h.s.Job(f[id].ID)

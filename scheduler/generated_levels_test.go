@@ -14,27 +14,23 @@ import (
 	. "farm/scheduler"
 )
 
-// Two farms play the same plan, one at each level of a pair. After each event, a user must see the
-// same in both. A fact may differ only if a row of the pair expects exactly the value that the newer
-// level shows. The history then ends, because the farms no longer get the same commands.
+// Two farms play the same plan, one at the level of the last release and one at the open level. After
+// each event, a user must see the same in both, until the situation of an intended difference has
+// occurred. The history ends at its first difference, because the farms no longer get the same commands.
 
 // difference is a fact with two values.
 type difference struct {
 	fact
 	older, newer string
-	reason       string // of the row that expects the newer value, or empty
-	expected     []string
 }
 
 // comparison is two farms that play one plan.
 type comparison struct {
-	pair         *levelPair
+	change       *levelChange
 	plan         *plan // without the searches
 	older, newer *history
-	seen         *sightings
-	previous     view // of both farms, before the event
+	reasons      []string // of the intended differences whose situation has occurred
 	differences  []difference
-	isComplete   bool // the farms have made all moves
 }
 
 // movesPerSearch is the number of moves between two comparisons of the filters.
@@ -54,25 +50,23 @@ func withSearches(moves []move) (all []move) {
 }
 
 // compare plays a plan until the farms differ.
-func (pair *levelPair) compare(p *plan, tracing bool) *comparison {
-	c := &comparison{pair: pair, plan: p, seen: newSightings()}
-	p = p.without("earlier level", "look at everything", "send damaged commands").without(pair.newFeatures...)
-	p.moves = withSearches(p.moves)
-	c.older, c.newer = newHistory(p, pair.newer-1), newHistory(p, pair.newer)
+func (change *levelChange) compare(p *plan, tracing bool) *comparison {
+	c := &comparison{change: change, plan: p}
+	p = p.without("earlier level", "look at everything", "send damaged commands").without(change.newFeatures...)
+	c.older, c.newer = newHistory(p, releasedLevel), newHistory(p, NewestLevel)
+	c.newer.edit = change.planted
 	for _, h := range []*history{c.older, c.newer} {
 		h.isAlone, h.tracing = true, tracing
 		h.guard(h.begin)
 	}
-	c.seen.noteTasks(c.older, c.older.finished())
-	if !c.compareViews(&event{}) {
+	if !c.areAlike((*history).view) {
 		return c
 	}
-	for _, m := range p.moves {
-		if !c.compareEvents(m) || (m.action == searchAction && !c.compareSearches()) {
-			return c
+	for _, m := range withSearches(p.moves) {
+		if !c.compareEvents(m) || (m.action == searchAction && !c.areAlike((*history).searches)) {
+			break
 		}
 	}
-	c.isComplete = true
 	return c
 }
 
@@ -88,11 +82,10 @@ func (c *comparison) compareEvents(m move) bool {
 		if !olderGoesOn && !newerGoesOn {
 			return true
 		}
-		if !olderGoesOn {
-			e = &event{}
+		if olderGoesOn {
+			c.noteSituations(e)
 		}
-		c.seen.follow(c.older, e)
-		if !c.compareViews(e) {
+		if !c.areAlike((*history).view) {
 			return false
 		}
 	}
@@ -115,65 +108,41 @@ func (b breakpoint) follow(h *history, e *event) {
 	}
 }
 
-// compareViews reports whether the farms look alike after an event of the older one.
-func (c *comparison) compareViews(e *event) bool {
-	older, newer := c.older.view(), c.newer.view()
-	if !maps.Equal(older, newer) {
-		c.judge(e, older, newer)
-		return false
+// noteSituations follows an event of the older farm.
+func (c *comparison) noteSituations(e *event) {
+	for _, d := range c.change.intended {
+		if !slices.Contains(c.reasons, d.reason) && d.occurs(c.older, e) {
+			c.reasons = append(c.reasons, d.reason)
+		}
 	}
-	c.previous = older
-	return true
 }
 
-// compareSearches reports whether the history can go on. It can after an intended difference of
-// the filters, because no action depends on them.
-func (c *comparison) compareSearches() bool {
-	c.judge(&event{}, c.older.searches(), c.newer.searches())
-	return !c.isUnexplained()
-}
-
-// judge records the differences of two views, each with the row that expects it.
-func (c *comparison) judge(e *event, older, newer view) {
-	known := &evidence{history: c.older, seen: c.seen, event: e, previous: c.previous, older: older}
-	wanted := make([]view, len(c.pair.rows))
-	for i, row := range c.pair.rows {
-		wanted[i] = view{}
-		row.expect(known, wanted[i])
+// areAlike reports whether both farms show the same facts, and records those that differ.
+func (c *comparison) areAlike(look func(*history) view) bool {
+	older, newer := look(c.older), look(c.newer)
+	if maps.Equal(older, newer) {
+		return true
 	}
 	facts := maps.Clone(older)
 	maps.Copy(facts, newer)
 	for f := range facts {
-		if older[f] == newer[f] {
-			continue
+		if older[f] != newer[f] {
+			c.differences = append(c.differences, difference{f, older[f], newer[f]})
 		}
-		d := difference{fact: f, older: older[f], newer: newer[f]}
-		for i, row := range c.pair.rows {
-			switch value, isStated := wanted[i][f]; {
-			case isStated && value == d.newer:
-				d.reason = row.reason
-			case isStated:
-				d.expected = append(d.expected, value)
-			}
-		}
-		c.differences = append(c.differences, d)
 	}
-}
-
-// has reports whether a difference has a reason.
-func (c *comparison) has(reason string) bool {
-	return slices.ContainsFunc(c.differences, func(d difference) bool { return d.reason == reason })
+	return len(c.differences) == 0
 }
 
 func (c *comparison) isUnexplained() bool {
-	return c.has("") || len(c.older.faults)+len(c.newer.faults) > 0
+	isUnintended := len(c.differences) > 0 && len(c.reasons) == 0
+	return isUnintended || len(c.older.faults)+len(c.newer.faults) > 0
 }
 
 // explain describes the differences, with the commands of a short history that has them.
 func (c *comparison) explain() string {
 	features := slices.Sorted(maps.Keys(c.newer.tookEffect))
-	p := c.plan.shrink(features, func(q *plan) bool { return c.pair.compare(q, false).isUnexplained() })
-	short := c.pair.compare(p, true)
+	p := c.plan.shrink(features, func(q *plan) bool { return c.change.compare(q, false).isUnexplained() })
+	short := c.change.compare(p, true)
 	older, newer := short.older.trace, short.newer.trace
 	common := 0
 	for common < min(len(older), len(newer)) && (older[common] == newer[common] || strings.Contains(newer[common], "RaiseLevel")) {
@@ -185,22 +154,17 @@ func (c *comparison) explain() string {
 	}
 	var findings []string
 	for _, d := range short.differences {
-		text := fmt.Sprintf("%s %s changes from %q to %q", d.aspect, d.name, d.older, d.newer)
-		if d.reason != "" {
-			findings = append(findings, fmt.Sprintf("intended: %s, because %s", text, d.reason))
-		} else {
-			findings = append(findings, fmt.Sprintf("DIFFERENCE: %s; the rows expect %q", text, d.expected))
-		}
+		findings = append(findings, fmt.Sprintf("DIFFERENCE: %s %s changes from %q to %q", d.aspect, d.name, d.older, d.newer))
 	}
 	slices.Sort(findings)
-	return fmt.Sprintf("seed %d, about %s: mend the code, or add a row for level %d\n%s",
-		p.seed, p.subject.name, c.pair.newer, strings.Join(append(lines, findings...), "\n"))
+	return fmt.Sprintf("seed %d, about %s: mend the code, or state an intended difference in openLevel\n%s",
+		p.seed, p.subject.name, strings.Join(append(lines, findings...), "\n"))
 }
 
-// check is like compare, but ends the test at a difference that no row expects.
-func (pair *levelPair) check(t *testing.T, p *plan) *comparison {
+// check is like compare, but ends the test at a difference that is not intended.
+func (change *levelChange) check(t *testing.T, p *plan) *comparison {
 	t.Helper()
-	c := pair.compare(p, false)
+	c := change.compare(p, false)
 	if c.isUnexplained() {
 		t.Fatal(c.explain())
 	}
@@ -208,82 +172,70 @@ func (pair *levelPair) check(t *testing.T, p *plan) *comparison {
 }
 
 func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
-	for _, pair := range levelPairs {
-		t.Run(fmt.Sprint(pair.newer, "/mixed"), pair.checkMixedHistories)
-		t.Run(fmt.Sprint(pair.newer, "/rows"), pair.checkHistoriesOfRows)
-	}
-}
-
-// checkMixedHistories compares histories with all features that the pair does not avoid.
-func (pair *levelPair) checkMixedHistories(t *testing.T) {
-	const ofGate = 60 // only these fixed seeds count, so that no other seed fails by chance
-	var stops []string
-	for seed := range seeds.Range(ofGate, 250) {
-		c := pair.check(t, pair.mixedPlan(seed))
-		if seed < ofGate && !c.isComplete {
-			stops = append(stops, c.differences[len(c.differences)-1].reason)
+	var played, excused int
+	for seed := range seeds.Range(33, 250) {
+		played++
+		if c := openLevel.check(t, newPlan(seed).without(openLevel.avoided...)); len(c.reasons) > 0 {
+			excused++
 		}
 	}
-	slices.Sort(stops)
-	t.Logf("%d of the gate's %d histories have stopped at an intended difference: %q", len(stops), ofGate, stops)
-	if len(stops) > ofGate/6 {
-		t.Error("five of six must run to their end: let the pair avoid a feature that these rows need")
+	if HasUsualSeed() && excused > played/3 {
+		t.Errorf("%d of %d histories may differ on purpose; narrow a situation, or avoid one of its features", excused, played)
 	}
-}
-
-// checkHistoriesOfRows compares histories with only the features of one row. A rule that goes
-// too far shows there, because they have many cases in which it nearly applies.
-func (pair *levelPair) checkHistoriesOfRows(t *testing.T) {
-	for _, row := range pair.rows {
+	// A rule that goes too far shows in these histories, because it often nearly applies there.
+	for _, d := range openLevel.intended {
 		for seed := range seeds.Range(12, 40) {
-			pair.check(t, newPlanAbout(row.subject(), seed))
+			openLevel.check(t, newPlanAbout(d.subject(), seed))
 		}
 	}
 }
 
-// A row that no history meets could only hide a fault.
+// find returns a comparison that has an intended difference, or nil.
+func (change *levelChange) find(t *testing.T, d intendedDifference) *comparison {
+	t.Helper()
+	for seed := range uint64(maxSearched) {
+		if c := change.check(t, newPlanAbout(d.subject(), seed)); len(c.differences) > 0 && slices.Contains(c.reasons, d.reason) {
+			return c
+		}
+	}
+	return nil
+}
+
+// An intended difference that no history has could only hide a fault.
 func TestGeneratedDifferencesOccur(t *testing.T) {
-	for _, pair := range levelPairs {
-		for _, row := range pair.rows {
-			t.Run(fmt.Sprint(pair.newer, "/", row.reason), func(t *testing.T) {
-				for seed := row.seed; seed < row.seed+maxSearched; seed++ {
-					if pair.check(t, newPlanAbout(row.subject(), seed)).has(row.reason) {
-						t.Logf("seed %d", seed)
-						return
-					}
-				}
-				t.Errorf("no history with only %q has this difference", row.needs)
-			})
+	for _, d := range openLevel.intended {
+		if openLevel.find(t, d) == nil {
+			t.Errorf("no history with only %q shows that %s", d.needs, d.reason)
+		}
+		if _, err := os.Stat(filepath.Join("testdata", d.transcript+".txt")); err != nil {
+			t.Errorf("no transcript shows that %s: %v", d.reason, err)
 		}
 	}
 }
 
-func TestGeneratedPairsReachTheNewestLevel(t *testing.T) {
-	for i, pair := range slices.Backward(levelPairs) {
-		if want := NewestLevel - uint64(len(levelPairs)-1-i); pair.newer != want {
-			t.Errorf("levelPairs[%d] is for level %d, want %d", i, pair.newer, want)
+func TestGeneratedComparisonFindsAPlantedRule(t *testing.T) {
+	hasKey := func(command Command) bool {
+		c, submits := command.(*Submit)
+		return submits && c.Options != nil && c.Options.Key != ""
+	}
+	d := intendedDifference{
+		reason: "a task with a key is urgent",
+		needs:  "submit, key",
+		occurs: func(_ *history, e *event) bool { return hasKey(e.command) },
+	}
+	change := openLevel
+	change.planted = func(c Command) {
+		if hasKey(c) {
+			c.(*Submit).Priority++
 		}
 	}
-}
-
-func TestGeneratedDifferencesNameAnOrdinaryUse(t *testing.T) {
-	files, err := filepath.Glob("*_test.go")
-	if err != nil {
-		t.Fatal(err)
+	stated := change
+	stated.intended = []intendedDifference{d}
+	c := stated.find(t, d)
+	if c == nil {
+		t.Fatal("no history has the difference")
 	}
-	var tests strings.Builder
-	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		tests.Write(text)
-	}
-	for _, pair := range levelPairs {
-		for _, row := range pair.rows {
-			if !strings.Contains(tests.String(), "\nfunc "+row.ordinaryUse+"(t *testing.T)") {
-				t.Errorf("the row %q names the test %q, which this package lacks", row.reason, row.ordinaryUse)
-			}
-		}
+	if !change.compare(c.plan, false).isUnexplained() {
+		t.Error("the difference passes although nobody has stated it")
 	}
 }

@@ -36,7 +36,7 @@ func (h *history) emptySamples() bool {
 	}
 	hasEnded := h.s.StepInfo(samplesLoop, nil).State == Succeeded
 	h.request(loop)
-	if isRefused := h.answers[len(h.answers)-1] == Conflict; hasEnded && h.s.Level >= 11 && isRefused != repeatsSetup {
+	if isRefused := h.answers[len(h.answers)-1] == Conflict; hasEnded && isRefused != repeatsSetup {
 		h.fail(wrongRefusal, "the setup has run again: %v, but the loop is refused: %v", repeatsSetup, isRefused)
 	}
 	return true
@@ -63,7 +63,7 @@ type watchedLoop struct {
 }
 
 func (w *markWatch) follow(h *history, e *event) {
-	if c, opens := e.command.(*OpenStep); opens && e.result.Code == OK && c.Rounds > 0 && h.s.Level >= 11 {
+	if c, opens := e.command.(*OpenStep); opens && e.result.Code == OK && c.Rounds > 0 {
 		w.open(h, c)
 	}
 	for id, l := range w.loops {

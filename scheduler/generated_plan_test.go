@@ -2,10 +2,11 @@ package scheduler_test
 
 import (
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
+
+	. "farm/scheduler"
 )
 
 // action is one thing that a user, an operator or a machine does. It can take several commands.
@@ -57,17 +58,6 @@ var commonActions = []action{
 	{"upgrade", 6, (*history).upgrade},
 }
 
-// plansAbout returns the plans with fixed seeds for a test that needs a certain case.
-func plansAbout(s *subject) iter.Seq[*plan] {
-	return func(yield func(*plan) bool) {
-		for seed := range uint64(maxSearched) {
-			if !yield(newPlanAbout(s, seed)) {
-				return
-			}
-		}
-	}
-}
-
 func newPlan(seed uint64) *plan { return newPlanAbout(subjects[seed%uint64(len(subjects))], seed) }
 
 func newPlanAbout(s *subject, seed uint64) *plan {
@@ -109,15 +99,6 @@ func (p *plan) has(feature string) bool {
 	return isOfSubject || (!p.subject.isPure && d.roll(feature, 100) < percent)
 }
 
-// allows is like has for a situation that needs no luck: each plan has it, unless the plan is pure
-// or was made without it. The comparison of levels avoids situations in this way.
-func (p *plan) allows(situation string) bool {
-	if p.subject.isPure {
-		return p.has(situation)
-	}
-	return !slices.Contains(p.off, situation)
-}
-
 // without returns a copy of the plan that lacks further features.
 func (p *plan) without(features ...string) *plan {
 	q := *p
@@ -125,8 +106,8 @@ func (p *plan) without(features ...string) *plan {
 	return &q
 }
 
-// play returns the finished history of a farm whose nodes support the given level.
-func (p *plan) play(level uint64) *history { return newHistory(p, level).play() }
+// play returns the finished history.
+func (p *plan) play() *history { return newHistory(p, NewestLevel).play() }
 
 // shrink returns a plan that still fails, with fewer moves and features.
 func (p *plan) shrink(features []string, fails func(*plan) bool) *plan {
@@ -151,11 +132,11 @@ func (p *plan) shrink(features []string, fails func(*plan) bool) *plan {
 }
 
 // explain describes a fault, with the commands of a short history that has it.
-func (p *plan) explain(level uint64, kind faultKind) string {
-	features := slices.Sorted(maps.Keys(p.play(level).tookEffect))
-	h := newHistory(p.shrink(features, func(q *plan) bool { return q.play(level).fault(kind) != "" }), level)
+func (p *plan) explain(kind faultKind) string {
+	features := slices.Sorted(maps.Keys(p.play().tookEffect))
+	h := newHistory(p.shrink(features, func(q *plan) bool { return q.play().fault(kind) != "" }), NewestLevel)
 	h.tracing = true
 	h.play()
 	trace := h.trace[:slices.Index(h.trace, faultMark+string(kind))+1]
-	return fmt.Sprintf("seed %d, about %s, at level %d: %s: %s\n%s", p.seed, p.subject.name, level, kind, h.fault(kind), strings.Join(trace, "\n"))
+	return fmt.Sprintf("seed %d, about %s: %s: %s\n%s", p.seed, p.subject.name, kind, h.fault(kind), strings.Join(trace, "\n"))
 }

@@ -60,7 +60,7 @@ var deeds = []behaviour{
 	{"vote", 6, always, func(a *attempt) { a.VotesToStop = true }},
 	{"message", 2, (*attempt).maySend, func(a *attempt) { a.sendMessage() }},
 	{"burst of messages", 4, (*attempt).maySend, (*attempt).sendBurst},
-	{"request", 3, (*attempt).mayRequest, (*attempt).ask},
+	{"request", 3, (*attempt).mayAsk, (*attempt).ask},
 	{"named timer", 5, (*attempt).mayAsk, (*attempt).setTimer},
 	{"subtasks", 4, (*attempt).maySubmit, func(a *attempt) { a.repeat(1+a.roll("number", 2), a.submitSubtask) }},
 	{"object removes itself", 10, (*attempt).isMethod, func(a *attempt) { a.Removes, a.Delta = true, Delta{} }},
@@ -73,37 +73,14 @@ func (a *attempt) isMethod() bool   { return a.statesKind() && a.task.Namespace 
 func (a *attempt) isProcess() bool  { return a.statesKind() && a.task.Namespace == "" }
 func (a *attempt) maySend() bool    { return a.maySubmit() && a.task.Namespace != "" }
 func (a *attempt) mayAsk() bool     { return a.maySubmit() && a.isMethod() }
-func (a *attempt) isOfLoop() bool   { return a.loopOf(a.task) != nil }
-
-func (a *attempt) mayRequest() bool {
-	return a.mayAsk() && (a.plan.allows("request in a loop") || !a.isOfLoop())
-}
-
-// loopOf returns the loop to which a task belongs, or nil.
-func (h *history) loopOf(t *TaskRecord) *StepInfo {
-	if x := h.s.StepInfo(StepOf(t), nil); x != nil && x.Rounds > 0 {
-		return x
-	}
-	return nil
-}
 
 // maySubmit lets chains of subtasks die out.
 func (a *attempt) maySubmit() bool {
-	goesOn := a.task.FoldOf == "" && a.roll("goes on", 1+int(a.task.Depth*a.task.Depth)) == 0
-	return goesOn && (a.plan.allows("task behind a withheld message") || !a.mayPassMessages())
-}
-
-// mayPassMessages reports whether a subtask of the attempt could pass a withheld message, or be
-// passed while a plain step withholds it.
-func (a *attempt) mayPassMessages() bool {
-	isWithheldByOther := func(t *TaskRecord) bool { return IsWithheld(t) && StepOf(t) != StepOf(a.task) }
-	isOfPlainStep := StepOf(a.task) != "" && !a.isOfLoop()
-	return isOfPlainStep || slices.ContainsFunc(a.live(), isWithheldByOther)
+	return a.task.FoldOf == "" && a.roll("goes on", 1+int(a.task.Depth*a.task.Depth)) == 0
 }
 
 func (a *attempt) canWait() bool {
-	isAllowed := a.plan.allows("wait in a loop") || !a.isOfLoop()
-	return isAllowed && !a.statesKind() && a.task.FoldOf == "" && len(a.task.Namespaces()) > 0
+	return !a.statesKind() && a.task.FoldOf == "" && len(a.task.Namespaces()) > 0
 }
 
 func (a *attempt) canImport() bool { return a.canWait() && !slices.Contains(a.task.Namespaces(), "n2") }
@@ -234,13 +211,6 @@ func (a *attempt) deliver() bool {
 	a.keepDraft()
 	if apiconv.MayDivide(a.Complete) {
 		apiconv.AddParts(a.s, a.Complete)
-	}
-	division := "divided batch"
-	if a.task.FoldOf != "" {
-		division = "divided fold"
-	}
-	if !a.plan.allows(division) {
-		a.Parts = nil
 	}
 	token := ""
 	if w := a.s.Worker(a.Worker); w != nil {

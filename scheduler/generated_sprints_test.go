@@ -3,7 +3,6 @@ package scheduler_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -102,12 +101,11 @@ type modelDraft struct {
 
 // meetModelLoop begins, resumes or stops the model loop, or submits other work in one of its members.
 func (h *history) meetModelLoop() {
-	if h.level < level11.newer || h.plan.has("send damaged commands") { // these could write any hash
+	if h.plan.has("send damaged commands") { // these could write any hash
 		return
 	}
 	h.upgrade()
-	c := &OpenStep{ID: modelID, Group: modelGroup, Rounds: maxModelRounds, Task: cell("", "")}
-	c.StoreEvery = oneOf(h, "interval", second/200, 60*second, 60*second)
+	c := h.openingOfModel()
 	switch x := h.s.StepInfo(modelID, nil); {
 	case !h.model.hasBegun:
 		h.model.hasBegun = h.send("", c)
@@ -120,6 +118,14 @@ func (h *history) meetModelLoop() {
 	case h.roll("reads", 12) == 0:
 		h.send("", cell(h.freshID(), oneOf(h, "member", modelGroup...)))
 	}
+}
+
+func (h *history) openingOfModel() *OpenStep {
+	c := &OpenStep{ID: modelID, Group: modelGroup, Rounds: maxModelRounds, Task: cell("", "")}
+	if h.plan.has("store now and then") {
+		c.StoreEvery = oneOf(h, "interval", second/200, 60*second, 60*second)
+	}
+	return c
 }
 
 func (h *history) storedHash(position int) (hash uint64) {
@@ -272,35 +278,54 @@ func TestGeneratedSprints(t *testing.T) {
 	var sprinted, undelivered int
 	for seed := range seeds.Range(10, 60) {
 		p := newPlanAbout(about, seed)
-		h := p.play(NewestLevel)
+		h := p.play()
 		if len(h.faults) > 0 {
-			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
+			t.Fatal(p.explain(h.faults[0].kind))
 		}
 		sprinted, undelivered = sprinted+len(h.sprinters), undelivered+h.model.undelivered
 	}
 	t.Logf("%d sprints have returned %d messages to the log", sprinted, undelivered)
-	if undelivered == 0 {
+	if HasUsualSeed() && undelivered == 0 {
 		t.Error("no sprint has ended in the middle of a round")
 	}
 }
 
-// expectOpeningTasks expects other IDs for the parts with which a round of a stretch begins. From then on the
-// levels have different tasks, so TestGeneratedSprints compares the variables.
-func expectOpeningTasks(e *evidence, want view) {
-	renamed := map[string]string{}
-	for _, t := range e.live() {
-		id := stableID(t.ID)
-		isNewPart := t.Parent == "" && e.previous[fact{taskState, id}] == ""
-		if d := e.s.DraftOf(t); isNewPart && d.Stretch != 0 && !d.Stores {
-			renamed[id] = strings.Replace(id, "/r", "/o", 1)
+// finishModelLoop begins the model loop, lets the moves of the plan disturb it, and runs it to its end.
+func (h *history) finishModelLoop() {
+	h.begin()
+	h.model.hasBegun = h.send("", h.openingOfModel())
+	for _, m := range h.plan.moves {
+		h.act(m)
+	}
+	h.beginEnd()
+	h.finishWork()
+	if h.s.StepInfo(modelID, nil).State != Succeeded { // it was stopped, or has lost too many workers
+		c := h.openingOfModel()
+		c.Resume = true
+		h.send("", c)
+		h.finishWork()
+	}
+	h.restartReplica()
+	for position, name := range modelGroup {
+		if got, want := h.storedHash(position), modelHashes[maxModelRounds][position]; got != want {
+			h.fail(wrongModel, "%s ends with the hash %d, want %d; the loop is %+v", name, got, want, h.s.StepInfo(modelID, nil))
 		}
 	}
-	for f, value := range e.older {
-		if id, isRenamed := renamed[f.name]; isRenamed {
-			want[f], want[fact{f.aspect, id}] = "", value
-		}
-		if id, isRenamed := renamed[strings.TrimSpace(value)]; isRenamed && f.aspect == lineOrder {
-			want[f] = id + " "
+}
+
+// Neither --store-every nor sprints, lost workers, new leaders or restarts change the result of a loop.
+func TestGeneratedLoopAlwaysGivesTheSameVariables(t *testing.T) {
+	disturbances := []string{"start a worker", "lose a worker", "silence a worker", "awaited stretch", "return attempts", "drain a worker",
+		"lost draft", "outdated draft", "shortage of a worker", "new leader", "repeated report"}
+	about := &subject{name: "one loop", isPure: true,
+		features: slices.Concat(disturbances, []string{sprints, "early end of a sprint", "short attempt", "small portions", "shared entry"}),
+		frequent: []string{"run rounds", "model loop", "store now and then"}}
+	for seed := range seeds.Range(2, 20) {
+		for _, lacking := range [][]string{nil, {sprints}, {"store now and then"}, disturbances} {
+			h := newHistory(newPlanAbout(about, seed).without(lacking...), NewestLevel)
+			if h.guard(h.finishModelLoop); len(h.faults) > 0 {
+				t.Errorf("seed %d without %q: %s: %s", seed, lacking, h.faults[0].kind, h.faults[0].detail)
+			}
 		}
 	}
 }

@@ -28,7 +28,7 @@ var loopSubject = subject{
 	actions: []action{
 		{"loop", 8, func(h *history) bool { return h.runLoop(h.loopID()) }},
 		{"stop a loop", 1, (*history).stopLoop},
-		{"remove a loop", 1, (*history).removeLoop},
+		{"remove a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: RemoveStep}) }},
 		{"skip a message", 1, (*history).skipMessage},
 		{"receive files", 2, (*history).receiveFiles},
 		{"free files", 2, (*history).freeFiles},
@@ -44,12 +44,7 @@ var (
 
 func (h *history) stepID() string { return h.stepIDFrom(plainStepIDs) }
 
-func (h *history) loopID() string {
-	if !h.plan.allows("second loop") {
-		return h.stepIDFrom(loopIDs[:1])
-	}
-	return h.stepIDFrom(loopIDs)
-}
+func (h *history) loopID() string { return h.stepIDFrom(loopIDs) }
 
 func (h *history) stepIDFrom(usual []string) string {
 	if h.uses("borrowed ID", 6) {
@@ -154,9 +149,6 @@ func (h *history) runLoop(id string) bool {
 	if h.submitBelowLoop(id) {
 		return true
 	}
-	if h.runsAnotherLoop(id) {
-		return false
-	}
 	c := &OpenStep{ID: id, Group: h.group(id), Rounds: uint64(1 + h.roll("rounds", 3))}
 	for _, name := range c.Group { // the client refuses two loops in one namespace
 		if _, loops := h.s.StepsIn(name); slices.ContainsFunc(loops, func(other string) bool { return other != id }) {
@@ -165,10 +157,6 @@ func (h *history) runLoop(id string) bool {
 	}
 	c.Task = h.code("", c.Group[0])
 	c.Task.Namespace = ""
-	if !h.plan.allows("loop with retries") {
-		c.Task.Retries = 0
-	}
-	h.avoidFoothold(c)
 	if h.uses("store now and then", 2) {
 		c.StoreEvery = oneOf(h, "interval", second/2000, 60*second, 60*second)
 		if h.uses("long interval", 2) {
@@ -177,7 +165,7 @@ func (h *history) runLoop(id string) bool {
 		c.Rounds += uint64(2 + h.roll("further rounds", 8))
 	}
 	if x := h.s.StepInfo(id, nil); x != nil && x.Rounds > 0 {
-		if !h.plan.allows("continued loop") || (x.State == Running && !h.uses("repeated loop", 4)) {
+		if x.State == Running && !h.uses("repeated loop", 4) {
 			return false
 		}
 		c.Rounds += x.Done
@@ -202,26 +190,6 @@ func (h *history) stopLoop() bool {
 func (h *history) skipMessage() bool {
 	x := h.s.StepDetails(h.loopID(), nil)
 	return x != nil && len(x.Failed) > 0 && h.request(&ChangeStep{ID: x.Failed[0].ID, Change: SkipMessage})
-}
-
-func (h *history) removeLoop() bool {
-	id := h.loopID()
-	for _, part := range h.partsWithFiles(id) {
-		// The comparison of levels would confuse this part with a part of an earlier loop that had the same ID.
-		isNamesake := func(t *TaskRecord) bool { return t.ID != part.ID && stableID(t.ID) == stableID(part.ID) }
-		if slices.ContainsFunc(h.finished(), isNamesake) || !h.uses("removal of last files", 1) {
-			return false
-		}
-	}
-	return h.request(&ChangeStep{ID: id, Change: RemoveStep})
-}
-
-// partsWithFiles returns the succeeded parts of a loop that hold files.
-func (h *history) partsWithFiles(loop string) []*TaskRecord {
-	return slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool {
-		isPart := strings.HasPrefix(t.ID, loop+"/r") && t.Parent == ""
-		return !isPart || t.State != Succeeded || t.OutputFiles() == nil
-	})
 }
 
 // receiveFiles is a client that writes the files of a loop, or the first of them.

@@ -46,7 +46,7 @@ func (h *history) runRounds() (reported bool) {
 			a := h.newAttempt(h.pickTask(running))
 			a.Duration = second / 1000
 			a.changeNamespaces()
-			if h.plan.allows("message") && a.maySend() && a.roll("sends", 3) == 0 {
+			if a.maySend() && a.roll("sends", 3) == 0 {
 				a.sendMessage()
 			}
 			a.lacksMemory()
@@ -75,8 +75,7 @@ func (a *attempt) losesDraft() bool {
 
 // lacksMemory can add a shortage to the report of a task whose loop has stretches.
 func (a *attempt) lacksMemory() {
-	isAllowed := a.s.Level >= level11.newer && a.drafts[attemptOf(a.task)].Cell != nil
-	if isAllowed && a.happens("shortage of a worker", 40) {
+	if a.drafts[attemptOf(a.task)].Cell != nil && a.happens("shortage of a worker", 40) {
 		a.Shortage = "too large"
 	}
 }
@@ -290,9 +289,9 @@ func TestGeneratedStretches(t *testing.T) {
 	var stored, lost int
 	for seed := range seeds.Range(40, 300) {
 		p := newPlanAbout(&stretchSubject, seed)
-		h := p.play(NewestLevel)
+		h := p.play()
 		if len(h.faults) > 0 {
-			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
+			t.Fatal(p.explain(h.faults[0].kind))
 		}
 		for _, x := range h.promises {
 			if w, ok := x.(*stretchWatch); ok {
@@ -301,7 +300,7 @@ func TestGeneratedStretches(t *testing.T) {
 		}
 	}
 	t.Logf("%d stretches were stored, and %d lost", stored, lost)
-	if stored == 0 || lost == 0 {
+	if HasUsualSeed() && (stored == 0 || lost == 0) {
 		t.Error("the histories lack stores or losses")
 	}
 }

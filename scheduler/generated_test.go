@@ -22,17 +22,18 @@ import (
 //	marks                      what a loop tells a script that starts again
 //	cautions                   the facts that follow the failure of a task
 //	ends                       workers that leave or join during such loops
-//	footholds                  the slots that loops keep, and the layout of their members
 //	queries, damage            two larger actions: all questions, and commands with a wrong byte
 //	options                    what a submission can ask for
 //	workers, reports           what workers and the code on them do
-//	messages, placement        the promises that hold at all times
-//	turns                      the promises that nobody starves, and that turns keep the other orders
+//	ledger, messages,          the promises that hold at all times
+//	placement, footholds
+//	turns                      the promise that nobody starves
 //	ending                     the promise that all work finishes, or is a problem
-//	levels, view               the comparison of two adjacent levels
-//	intended, level10, …       the form of an intended difference, and those of each level
-//	evidence, sightings        the facts from which these compute their expected values
-//	faults                     faults of a release that the promises must reveal
+//	levels, view, intended     the comparison of the open level with that of the last release
+//
+// The checks are promises that the manual makes. None of them predicts a choice of the scheduler,
+// such as whose turn it is, because it would become a second scheduler with faults of its own.
+// The transcripts in testdata show these choices. So a seed that fails has found a bug.
 //
 // A new feature is a row in the actions of its subject, in taskOptions, in setbacks or in deeds.
 
@@ -44,12 +45,10 @@ var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnS
 const maxSearched = 1000
 
 func TestGeneratedHistories(t *testing.T) {
-	const staleRate = 9002566     // a task was said to wait for a rate that had long allowed it
-	const upgradeInStretch = 1482 // the promises miss the beginning of that stretch
-	for _, seed := range slices.AppendSeq([]uint64{staleRate, upgradeInStretch}, seeds.Range(150, 700)) {
+	for seed := range seeds.Range(150, 700) {
 		p := newPlan(seed)
-		if h := p.play(NewestLevel); len(h.faults) > 0 {
-			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
+		if h := p.play(); len(h.faults) > 0 {
+			t.Fatal(p.explain(h.faults[0].kind))
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/resources"
 	"farm/internal/work/source"
 	. "farm/scheduler"
 )
@@ -40,37 +39,22 @@ const (
 	statusLine aspect = "the problems in the status"
 )
 
-var (
-	taskAspects   = []aspect{taskState, priority, demand, timeout, retries, taskBody, obstacle}
-	actionAnswers = fact{answers, "of the action"}
-)
-
-// behindMessages is the only obstacle that a view shows.
-const behindMessages = "withheld messages"
-
-// factOf returns an aspect of a task.
-func factOf(a aspect, t *TaskRecord) fact { return fact{a, stableID(t.ID)} }
-
-func runningOn(worker string) string                    { return Running.String() + " on " + worker }
-func demandText(a resources.Amounts, life int64) string { return fmt.Sprint(a, life) }
-func retriesText(retries uint32, backoff int64) string  { return fmt.Sprint(retries, backoff) }
-
 // view returns the facts that are cheap to find.
 func (h *history) view() view {
-	v := view{actionAnswers: fmt.Sprint(h.answers)}
+	v := view{{answers, "of the action"}: fmt.Sprint(h.answers)}
 	for _, t := range slices.Backward(h.finished()) {
-		v[factOf(taskState, t)] = t.State.String()
+		v[fact{taskState, stableID(t.ID)}] = t.State.String()
 	}
 	for _, t := range h.live() {
 		id := stableID(t.ID)
 		v[fact{taskState, id}] = t.State.String()
 		if t.State == Running {
-			v[fact{taskState, id}] = runningOn(t.Worker)
+			v[fact{taskState, id}] = Running.String() + " on " + t.Worker
 		}
 		v[fact{priority, id}] = fmt.Sprint(t.Priority)
-		v[fact{demand, id}] = demandText(bookedFor(t), durationOf(t))
+		v[fact{demand, id}] = fmt.Sprint(bookedFor(t), durationOf(t))
 		v[fact{timeout, id}] = fmt.Sprint(t.Timeout)
-		v[fact{retries, id}] = retriesText(t.Retries, backoffOf(t))
+		v[fact{retries, id}] = fmt.Sprint(t.Retries, backoffOf(t))
 		v[fact{taskBody, id}] = string(t.ReadBody())
 		switch {
 		case t.State == Running || h.s.Waiting(t):
@@ -78,7 +62,7 @@ func (h *history) view() view {
 				v[fact{lineOrder, name}] += id + " "
 			}
 		case strings.Contains(h.s.WaitsFor(t), "earlier message"):
-			v[fact{obstacle, id}] = behindMessages
+			v[fact{obstacle, id}] = "withheld messages"
 		}
 	}
 	for _, name := range allNamespaces {

@@ -78,7 +78,7 @@ func (h *history) offer(worker string) Offer {
 func (h *history) startWorker(name string) bool {
 	c := h.ableWorker(name, name == "h")
 	c.Slots, c.Offer = uint32(1+h.roll("slots", 3)), h.offer(name)
-	if !h.plan.allows("scarce workers") {
+	if h.uses("large worker", 8) {
 		const plenty = 100
 		c.Slots = plenty
 		c.Offer.Amounts = resources.Amounts{CPUs: plenty, Memory: plenty * resources.GiB, Counted: map[string]uint32{"licence": plenty}}

@@ -7,10 +7,10 @@ import (
 	"farm/internal/resources"
 )
 
-// A new rule can break the use that was right before it. So each intended difference between two
-// levels names a test with that use. This file has those that no other subject has.
+// A new rule can break the use that was right before it. This file has such uses, which must work
+// both below and above the level of the rule.
 
-// atEachLevel runs a test at all levels that the generated histories compare.
+// atEachLevel runs a test at all levels that have loops.
 func atEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
 	for level := uint64(recordedSteps); level <= NewestLevel; level++ {
 		t.Run(fmt.Sprint(level), func(t *testing.T) { test(t, level) })

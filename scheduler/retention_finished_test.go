@@ -55,7 +55,7 @@ func TestFinishedList(t *testing.T) {
 					t.Fatalf("after %d commands: %v", i, err)
 				}
 			}
-			if s.retention.finished.first <= pageEntries {
+			if HasUsualSeed() && s.retention.finished.first <= pageEntries {
 				t.Errorf("no page was removed: the list is from %d to %d", s.retention.finished.first, s.retention.finished.next)
 			}
 		})

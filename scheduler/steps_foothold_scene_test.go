@@ -286,11 +286,7 @@ func (f *sharedFarm) wantLayout(want string) {
 // wantKept checks the number of slots that the loop "l" keeps from lower priorities.
 func (f *sharedFarm) wantKept(want int) {
 	f.t.Helper()
-	kept := 0
-	for _, s := range SeatsOf(f.state, "l") {
-		kept += s.Slots
-	}
-	if kept != want {
+	if kept := KeptSlots(f.state, "l"); kept != want {
 		f.t.Errorf("the loop keeps %d slots, want %d", kept, want)
 	}
 }

@@ -242,7 +242,7 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 			}
 		}
 	}
-	if limited == 0 || barred == 0 && !testing.Short() { // bars are rare
+	if expectsBars := HasUsualSeed() && !testing.Short(); limited == 0 || (expectsBars && barred == 0) { // bars are rare
 		t.Errorf("machines got %d tasks, and %d tasks were barred", limited, barred)
 	}
 }
