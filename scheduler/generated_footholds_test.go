@@ -49,10 +49,11 @@ func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	isOwn := func(t *TaskRecord) bool { return StepOf(t) == x.ID }
 	hasNoTask := x.Cells+x.Messages == 0 // it sprints, or the next portion of its parts is due
 	goesOnWithoutTask := hasNoTask && !sprintsOnSilentWorker(h, x.ID)
+	_, isKnown := u.ran[x.ID] // the watch begins anew at an upgrade or a restore
 	switch now := h.s.Clock; {
 	case keeps && (x.State != Running || IsQueuePaused(h.s, x.Task)):
 		h.fail(idleKeeper, "loop %s is %s, or its queue is paused", x.ID, x.State)
-	case !keeps || goesOnWithoutTask || slices.ContainsFunc(h.running(), isOwn):
+	case !isKnown || !keeps || goesOnWithoutTask || slices.ContainsFunc(h.running(), isOwn):
 		u.ran[x.ID], u.idle[x.ID] = now, 0
 	case !entryBegins:
 	case u.idle[x.ID] == 0 && now >= u.ran[x.ID]+reviewWithin:
