@@ -79,8 +79,9 @@ func (a *attempt) maySubmit() bool {
 	return a.task.FoldOf == "" && a.roll("goes on", 1+int(a.task.Depth*a.task.Depth)) == 0
 }
 
+// canWait is false in the model loop, whose program never waits. A wait lets later messages pass.
 func (a *attempt) canWait() bool {
-	return !a.statesKind() && a.task.FoldOf == "" && len(a.task.Namespaces()) > 0
+	return StepOf(a.task) != modelID && !a.statesKind() && a.task.FoldOf == "" && len(a.task.Namespaces()) > 0
 }
 
 func (a *attempt) canImport() bool { return a.canWait() && !slices.Contains(a.task.Namespaces(), "n2") }
