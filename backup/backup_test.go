@@ -25,6 +25,8 @@ import (
 	"farm/worker"
 )
 
+var answerHandler = tasks.Declare[int, string]("answer", tasks.Task{})
+
 func TestMain(m *testing.M) {
 	worker.Child()
 	os.Exit(m.Run())
@@ -80,7 +82,7 @@ func save(t *testing.T, c *tasks.Client, keys ...AgeKey) []byte {
 // serve offers the handler "answer" until the test ends.
 func serve(t testing.TB, c *tasks.Client, answer func() string) {
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "answer", func(context.Context, int) (string, error) { return answer(), nil })
+	answerHandler.Handle(mux, func(context.Context, int) (string, error) { return answer(), nil })
 	go func() { _ = c.Serve(t.Context(), mux, tasks.WorkerOptions{Slots: 64}) }() // it ends with its client
 }
 
@@ -99,7 +101,7 @@ func TestSecuredFarm(t *testing.T) {
 	must(t, err)
 	begun, end := make(chan bool, 100), make(chan bool)
 	serve(t, admin, func() string { begun <- true; <-end; return "old" })
-	running, err := tasks.Submit(ctx, alice, "answer", 0, tasks.Task{})
+	running, err := answerHandler.Submit(ctx, alice, 0)
 	must(t, err)
 	<-begun
 	file := save(t, admin)

@@ -40,7 +40,7 @@ func BenchmarkTasksDuringBackup(b *testing.B) {
 	for range 256 {
 		clients.Go(func() {
 			for ctx.Err() == nil {
-				if _, err := tasks.Call[string](ctx, c, "answer", 0, tasks.Task{}); err == nil {
+				if _, err := answerHandler.Call(ctx, c, 0); err == nil {
 					done.Add(1)
 				}
 			}

@@ -54,10 +54,10 @@ func (s *squares) set(bad map[int]bool, held map[int]chan struct{}) {
 // tasks to its job.
 func serveSquares(t *testing.T) (*tasks.Client, *squares) {
 	c, s, mux := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client(), &squares{}, tasks.NewMux()
-	tasks.Handle(mux, "square", s.square)
+	tasks.Declare[int, int]("square", tasks.Task{}).Handle(mux, s.square)
 	mux.HandleRaw("nothing", func(context.Context, json.RawMessage) (json.RawMessage, error) { return nil, nil })
 	mux.HandleRaw("same", func(_ context.Context, in json.RawMessage) (json.RawMessage, error) { return in, nil })
-	tasks.Handle(mux, "halve", func(ctx context.Context, n int) (int, error) {
+	tasks.Declare[int, int]("halve", tasks.Task{}).Handle(mux, func(ctx context.Context, n int) (int, error) {
 		a := tasks.FromContext(ctx)
 		_, err := a.Submit(tasks.Task{Handler: "square", Input: []byte("100"), Job: a.Job})
 		if err == nil && n > 1 {
@@ -129,10 +129,10 @@ func TestMapOfHandlers(t *testing.T) {
 		if got := folded(t, run); !slices.Equal(got, good) {
 			t.Errorf("seed %d: folded %v, want %v", seed, got, good)
 		}
-		check("JobResults", describe(t, c.JobResults(ctx, id)), want)
+		check("Results", describe(t, c.JobHandle(id).Results(ctx)), want)
 		check("JobResultPage", describe(t, paged(ctx, c, id)), want)
 		check("Failures", describe(t, func(yield func(json.RawMessage, error) bool) {
-			for e, err := range c.Failures(ctx, id) {
+			for e, err := range c.JobHandle(id).Failures(ctx) {
 				if err == nil {
 					err = e
 				}
@@ -141,7 +141,7 @@ func TestMapOfHandlers(t *testing.T) {
 		}), wantFailures)
 
 		worker.set(nil, nil)
-		if _, err := c.RetryJob(ctx, id); err != nil {
+		if _, err := c.JobHandle(id).Retry(ctx); err != nil {
 			t.Fatal(err)
 		}
 		got := folded(t, run)
@@ -150,7 +150,7 @@ func TestMapOfHandlers(t *testing.T) {
 		if !slices.Equal(got, slices.Concat(good, late)) {
 			t.Errorf("seed %d: folded %v after the retry, want %v and %v", seed, got, good, late)
 		}
-		check("JobResults after the retry", describe(t, c.JobResults(ctx, id)), all)
+		check("Results after the retry", describe(t, c.JobHandle(id).Results(ctx)), all)
 		check("JobResultPage after the retry", describe(t, paged(ctx, c, id)), all)
 	}
 }

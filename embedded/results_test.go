@@ -53,7 +53,7 @@ func TestCancelLargeJob(t *testing.T) {
 	if _, err := run.Submit(ctx); err != nil {
 		t.Fatal(err)
 	}
-	job, err := c.CancelJob(ctx, run.ID)
+	job, err := c.JobHandle(run.ID).Cancel(ctx)
 	if err != nil || job.State != "cancelled" || job.Failed != n {
 		t.Errorf("%+v, %v", job, err)
 	}

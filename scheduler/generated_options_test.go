@@ -31,7 +31,7 @@ var taskOptions = []option{
 	{"label", 8, func(_ *history, c *Submit) { addNeed(c, rareLabel) }},
 	{"resources", 3, func(h *history, c *Submit) { c.Options.Requires = h.requirements() }},
 	{"limit of losses", 6, func(h *history, c *Submit) { c.Options.FailAfterLosses = oneOf[int32](h, "losses", -1, 1) }},
-	{"trace", 8, func(h *history, c *Submit) { h.s.SetTrace(c, "00-trace") }},
+	{"trace", 8, func(_ *history, c *Submit) { c.SetTrace("00-trace") }},
 }
 
 // timeOptions do not suit the parts of a loop.

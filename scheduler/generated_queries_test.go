@@ -63,11 +63,7 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 			note("reads on "+w.ID, s.TakesRead(w, d, "o1"))
 		}
 	}
-	var tasks []*TaskRecord
-	s.LiveBefore(math.MaxUint64, math.MaxInt, func(t *TaskRecord) bool {
-		tasks = append(tasks, t)
-		return true
-	})
+	tasks := s.Live("", "", math.MaxInt)
 	reasons := s.WaitReasons()
 	for _, t := range tasks {
 		if t.State == Queued {

@@ -91,7 +91,7 @@ func noticingNewRules(t *testing.T, logs []*recordedLog) []*recordedLog {
 		}
 		name := early.firstNoticing(t, rule, file)
 		if name == "" {
-			t.Logf("no log notices %s: write a test that reaches it with commands alone, or add it to unreachableRules", rule)
+			t.Logf("no log notices %s: write a test that reaches it with commands alone, or delete the rule if Step never asks for it", rule)
 		}
 		isChosen[name] = true
 	}

@@ -90,7 +90,7 @@ func TestEndlessTimer(t *testing.T) {
 	id := "a"
 	for i := 1; i <= 2*MaxDepth+2; i++ {
 		tick := &Submit{ID: fmt.Sprint("a/", i), Delay: second, Options: handling("new", nil)}
-		s.state.SetTrace(tick, "trace")
+		tick.SetTrace("trace")
 		alert := &Submit{ID: tick.ID + "/alert", Options: handling("old", nil)}
 		if x := s.end(id, Success, tick, alert); x.State != Succeeded {
 			t.Fatalf("tick %d is %s %q", i, x.State, x.Causes)

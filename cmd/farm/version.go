@@ -30,9 +30,8 @@ func versionText() string {
 
 // printVersion prints one line. Scripts take its words by their positions, so new words go to the end.
 func (a *app) printVersion() {
-	level := uint64(feature.Newest)
 	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s feature level %d\n",
-		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), level)
+		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), feature.Newest)
 }
 
 func (a *app) versionCommand() *cli.Command {

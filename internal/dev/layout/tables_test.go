@@ -52,7 +52,7 @@ var groups = []place{
 	{pkg: "internal/chunk/bundle", uses: []string{"internal/base/sys/datafolder", "internal/base/sys/filelock", "internal/base/text/advice"}},
 	{pkg: "internal/chunk/chunkdir", uses: []string{"internal/chunk", "internal/base/sys/..."}},
 	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},
-	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/feature", "internal/work/label"}},
+	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/label"}},
 	{pkg: "internal/run/checkpoint", uses: []string{"namespace/value"}},
 	{pkg: "internal/run/jobcode", uses: shared("internal/tables/records", "namespace", "engine/cell")},
 	{pkg: "internal/run/subtask", uses: shared("namespace", "engine/cell")},
@@ -113,7 +113,7 @@ var places = []place{
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
 	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "replica/taskindex", "fsm", "scheduler", "internal/run/agent/attempts")},
 	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/run/sandbox", "internal/dev/mutate", "internal/dev/released", "internal/dev/untar"), tests: []string{"internal/run/program/protocol", "namespace", "namespace/live"}},
-	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/run/sandbox", "internal/leaderstream/uplink")},
+	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/run/sandbox")},
 	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/base/net/ports"}},
 	{pkg: "coord"},
 	{pkg: "backup", uses: shared("replica", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
@@ -176,7 +176,7 @@ var outside = map[string][]string{
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "examples/kmeans/model", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},
 	"google.golang.org/protobuf":          {"api/...", "replica", "replica/internal/...", "replica/apiconv", "replica/leases", "replica/taskindex", "worker/...", "tasks/...", "internal/...", "chaos/sim", "cmd/...", "scheduler"},
-	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "compat", "cmd/..."},
+	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
 	"golang.org/x/term":                   {"cmd/..."},
@@ -202,7 +202,7 @@ var outside = map[string][]string{
 
 // testOnly lists modules that only tests and chaos can import.
 var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
-	"go.opentelemetry.io/proto/otlp", "github.com/getkin/kin-openapi", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto", "golang.org/x/exp"}
+	"go.opentelemetry.io/proto/otlp", "github.com/getkin/kin-openapi", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto"}
 
 // pure lists the standard packages that the scheduler and its dependencies can use. None of
 // them gives access to clocks, random numbers, files, the network or goroutines.

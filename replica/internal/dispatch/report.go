@@ -121,6 +121,6 @@ func (d *Dispatcher) traceChildren(s *scheduler.State, c *scheduler.Complete) {
 	}
 	header := d.tracer.RunSpan(s, s.Task(c.Task))
 	for _, child := range c.Submits {
-		s.SetTrace(child, header)
+		child.SetTrace(header)
 	}
 }

@@ -169,6 +169,6 @@ func (n *Service) finishedTask(id string) (t *scheduler.TaskRecord) {
 // traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
 func (n *Service) traceSubmit(c *scheduler.Submit, header string) {
 	if n.traces && traceparent.Parse(header).IsValid() {
-		n.store.FSM.View(func(s *scheduler.State) { s.SetTrace(c, header) })
+		c.SetTrace(header)
 	}
 }

@@ -75,8 +75,7 @@ type greeter struct {
 }
 
 func (greeter) Locate(context.Context, *api.LocateRequest) (*api.Location, error) {
-	level := uint64(feature.Newest)
-	return &api.Location{Leads: true, Cluster: "c", Level: level}, nil
+	return &api.Location{Leads: true, Cluster: "c", Level: feature.Newest}, nil
 }
 
 func (g greeter) Attach(s api.Workers_AttachServer) error {
