@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // service is the module of a user, by the paths of its files. @ stands for the path of this module.
@@ -62,6 +64,7 @@ var _ = tasks.Method2[bank.Account, string, int, int](new(bank.Account).Pay, tas
 }
 
 func TestServiceWithThePlainGoCommand(t *testing.T) {
+	tier.Gate(t)
 	const modulePath = "farm/"
 	root, err := os.Getwd()
 	if err != nil {

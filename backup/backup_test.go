@@ -20,6 +20,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"
@@ -87,6 +88,7 @@ func serve(t testing.TB, c *tasks.Client, answer func() string) {
 }
 
 func TestSecuredFarm(t *testing.T) {
+	tier.Gate(t)
 	ctx, secret := t.Context(), credential.NewFounder()
 	n := startNode(t, replica.Config{Data: t.TempDir(), Listen: portstest.Reserve(t, 1)[0], Token: &secret})
 	admin := connect(t, secret.Text(), n.API())

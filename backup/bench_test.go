@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"farm/localfarm"
-	"farm/tasks"
 )
 
 var stateSize = flag.Int("backup.mib", 512, "MiB of variables in the farm of the benchmark")

@@ -9,12 +9,14 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/internal/work/remark"
 	"farm/replica"
 	"farm/tasks"
 )
 
 func TestPausedRestore(t *testing.T) {
+	tier.Gate(t)
 	ctx := t.Context()
 	old := connect(t, "", startNode(t, replica.Config{Data: t.TempDir()}).API())
 	must(t, old.Namespace("kept").Set(ctx, "x", 42))
@@ -97,6 +99,7 @@ func countEvents(ctx context.Context, t *testing.T, c *tasks.Client, action stri
 }
 
 func TestRestoreNamesSkippedRuns(t *testing.T) {
+	tier.Gate(t)
 	old := connect(t, "", startNode(t, replica.Config{Data: t.TempDir()}).API())
 	for name, spec := range map[string]string{"often": "@every 1s", "never": "@every 8760h"} {
 		_, err := old.Schedule(t.Context(), tasks.Schedule{Name: name, Spec: spec, Task: tasks.Task{Handler: "answer"}})

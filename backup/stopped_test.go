@@ -20,6 +20,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/chunk/chunkdir"
+	"farm/internal/dev/tier"
 	"farm/internal/work/bug"
 	"farm/replica"
 	"farm/scheduler"
@@ -135,6 +136,7 @@ func wantNamespaces(t *testing.T, file []byte, want string) {
 }
 
 func TestStoppedFarm(t *testing.T) {
+	tier.Gate(t)
 	origin := startNode(t, replica.Config{Data: t.TempDir()})
 	client := connect(t, "", origin.API())
 	must(t, client.Namespace("old").Set(t.Context(), "x", 1))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -28,6 +29,7 @@ const (
 const launcherPosition = 60
 
 func TestInitializationIsCheap(t *testing.T) {
+	tier.Gate(t)
 	cmd := exec.CommandContext(t.Context(), buildFarm(t), "version")
 	cmd.Env = append(cmd.Environ(), "GODEBUG=inittrace=1")
 	trace, err := cmd.CombinedOutput()

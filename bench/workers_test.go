@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/pace"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -18,6 +19,7 @@ func TestBusyShare(t *testing.T) {
 
 // The workers are so many that their heartbeats slow down while they connect.
 func TestManyWorkersOutliveTheLeader(t *testing.T) {
+	tier.Nightly(t)
 	binary, err := localfarm.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

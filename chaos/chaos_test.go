@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"farm/internal/dev/released"
+	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -24,11 +26,10 @@ var (
 	// farmBinary is the path of the farm command, which TestMain builds.
 	farmBinary string
 
-	seed      = flag.Uint64("chaos.seed", 1, "seed of the scenarios; 0: another each time")
-	allFaults = flag.Bool("chaos.all", false, "run all scenarios with all their faults")
-	engine    = flag.String("chaos.engine", "", "yaegi or ssa; empty: by turns")
-	store     = flag.String("chaos.log-store", "", "wal or boltdb; empty: by turns")
-	rewrite   = flag.Bool("chaos.write-fixture", false, "write testdata anew: only for a new format")
+	seed    = flag.Uint64("chaos.seed", seeds.Chosen(), "seed of the scenarios; 0: another each time")
+	engine  = flag.String("chaos.engine", "", "yaegi or ssa; empty: by turns")
+	store   = flag.String("chaos.log-store", "", "wal or boltdb; empty: by turns")
+	rewrite = flag.Bool("chaos.write-fixture", false, "write testdata anew: only for a new format")
 )
 
 func TestMain(m *testing.M) {
@@ -50,12 +51,12 @@ func buildAndRun(m *testing.M) int {
 	return m.Run()
 }
 
-//farm:short
 func TestKilledNodes(t *testing.T) {
 	runScenarios(t, sample(t, "nodes", "kill-node", "kill-leader"))
 }
 
 func TestSampleOfScenarios(t *testing.T) {
+	tier.Gate(t)
 	runScenarios(t,
 		sample(t, "workers", "kill-machine", "kill-machine-leader"),
 		sample(t, "files"),
@@ -67,23 +68,24 @@ func TestSampleOfScenarios(t *testing.T) {
 }
 
 func TestStretches(t *testing.T) {
+	tier.Nightly(t)
 	runScenarios(t, sample(t, "stretches"))
 }
 
 func TestPlannedEnds(t *testing.T) {
+	tier.Nightly(t)
 	runScenarios(t, sample(t, "ends"), sample(t, "restarts"))
 }
 
 func TestLoopsOfALargeGroup(t *testing.T) {
+	tier.Nightly(t)
 	sc := sample(t, "loops")
 	sc.contexts = 300
 	runScenarios(t, sc)
 }
 
 func TestAllScenarios(t *testing.T) {
-	if !*allFaults {
-		t.Skip("needs the flag -chaos.all")
-	}
+	tier.Nightly(t)
 	runScenarios(t, Scenarios()...)
 }
 
@@ -103,8 +105,6 @@ func sample(t *testing.T, name string, faults ...string) Scenario {
 
 // runScenarios injects each fault of the scenarios once. Log stores and engines alternate, so that
 // four consecutive seeds cover all combinations.
-//
-//farm:long
 func runScenarios(t *testing.T, scenarios ...Scenario) {
 	s := *seed
 	if s == 0 {
@@ -116,7 +116,7 @@ func runScenarios(t *testing.T, scenarios ...Scenario) {
 			if sc.Name != "catch-up" && sc.Name != "bare-majority" {
 				t.Parallel()
 			}
-			t.Logf("to repeat: go test ./chaos -run %s -chaos.all -chaos.seed %d", t.Name(), s)
+			t.Logf("to repeat: go test -tags slow ./chaos -run %s -chaos.seed %d", t.Name(), s)
 			log := cmp.Or(*store, []string{"wal", "boltdb"}[(uint64(i)+s)%2])
 			runs := cmp.Or(*engine, []string{"ssa", "yaegi"}[(uint64(i)/2+s/2)%2])
 			report, err := sc.Run(t.Context(), RunOptions{Binary: farmBinary, Seed: s, LogStore: log, Engine: runs, Logf: t.Logf})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -32,8 +33,8 @@ var hostile = []struct {
 	{name: "parentheses", source: strings.Repeat("(", 100_000) + "1" + strings.Repeat(")", 100_000), message: ""},
 }
 
-//farm:long
 func TestHostileCells(t *testing.T) {
+	tier.Nightly(t)
 	for _, engine := range namespace.Engines() {
 		t.Run(engine, func(t *testing.T) { hostileCells(t, engine) })
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/tools/go/packages"
 
 	"farm/internal/dev/released"
+	"farm/internal/dev/tier"
 )
 
 // apiFile has a line for each name that the manual or the examples of the last release show, with
@@ -31,6 +32,7 @@ var changedOnPurpose = map[string]string{}
 
 // Each name that the manual or the examples of the last release show still has its declaration.
 func TestReleasedAPI(t *testing.T) {
+	tier.Gate(t)
 	header, list, _ := strings.Cut(string(readFile(t, apiFile)), "\n")
 	if header != apiHeader() {
 		t.Fatalf("%s is not about release %s: run go test ./compat -run WriteAPI -write-api", apiFile, released.Last.Version)

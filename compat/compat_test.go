@@ -87,8 +87,6 @@ func startNodeOf(t *testing.T, binary, dir string, env []string, args ...string)
 }
 
 // start runs a farm command that serves, and waits until it is ready.
-//
-//farm:long
 func start(t *testing.T, binary, dir string, env []string, ready *regexp.Regexp, args []string) *dev {
 	t.Helper()
 	cmd := exec.Command(binary, args...)

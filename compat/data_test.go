@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 	"farm/internal/dev/untar"
 )
 
@@ -60,6 +61,7 @@ var releasedData = []struct {
 
 // The current farm opens the data folders of release 0.1 and continues their tasks.
 func TestReleasedData(t *testing.T) {
+	tier.Gate(t)
 	archives, err := filepath.Glob("testdata/stored/0.1-*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there are no archives in testdata: %v", err)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // The archives 0.10-three-*.tar.gz have a secured local farm of three nodes. It was killed or stopped
@@ -15,6 +17,7 @@ import (
 // The rules of the floor would drop the loop's last reports, and draw other numbers. So the nodes must
 // replay their logs at level 10, and so must a fourth node, which receives the log from its first entry.
 func TestThreeNodesBelowTheFloor(t *testing.T) {
+	tier.Gate(t)
 	for _, end := range []string{"killed", "stopped"} {
 		t.Run(end, func(t *testing.T) {
 			stored := unpackSecured(t, "testdata/stored/0.10-three-"+end+".tar.gz", time.Minute)
@@ -30,6 +33,7 @@ func TestThreeNodesBelowTheFloor(t *testing.T) {
 
 // A backup of the killed nodes contains the entries that their states lack.
 func TestBackupOfThreeNodesBelowTheFloor(t *testing.T) {
+	tier.Gate(t)
 	stored := unpackSecured(t, "testdata/stored/0.10-three-killed.tar.gz", time.Minute)
 	stored.mustRun(t, "backup", "--data", ".farm", "tails.backup")
 	stored.mustRun(t, "restore", "--data", "restored", "--keep-tokens", "tails.backup")

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/nsimport"
 	"farm/tasks"
 )
@@ -103,6 +104,7 @@ func (s *shade) UnmarshalText(b []byte) error {
 }
 
 func TestGoValues(t *testing.T) {
+	tier.Gate(t)
 	c, err := tasks.Dial(t.Context(), startNode(t, t.TempDir(), nil, "--data", "data", "--slots", "2", "--allow", "programs").addrs)
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -58,6 +59,7 @@ func step() string {
 // TestMixedGoVersions moves namespaces between a node of the other Go version, and nodes of the last
 // release and of this build. They must give the same results as namespaces that stay on the release.
 func TestMixedGoVersions(t *testing.T) {
+	tier.Nightly(t)
 	next := os.Getenv(nextGoVariable)
 	if next == "" {
 		t.Skip("needs a second Go toolchain: run make test-next-go")
@@ -117,6 +119,7 @@ func TestMixedGoVersions(t *testing.T) {
 // TestUnknownGoVersion runs a build in which a standard type differs from the stored one, as it can
 // in a later Go version.
 func TestUnknownGoVersion(t *testing.T) {
+	tier.Nightly(t)
 	const codec = "farm/namespace/value/internal/codec"
 	binary := buildVariant(t, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/released"
+	"farm/internal/dev/tier"
 )
 
 // documentedProgram is a module whose program and tests follow the manual of the last release.
@@ -17,17 +18,20 @@ const documentedProgram = "testdata/bakery"
 
 // The program compiles with this version, and prints the same text as with the last release.
 func TestDocumentedProgram(t *testing.T) {
+	tier.Gate(t)
 	checkDocumentedProgram(t, buildDocumentedProgram(t), current, current)
 }
 
 // The tests of that program pass with the packages taskstest and farmtest of this version.
 func TestDocumentedProgramsTests(t *testing.T) {
+	tier.Nightly(t)
 	goInModule(t, documentedProgram, "test", "-count=1", "-vet=off", ".")
 }
 
 // The program also works if only its library or only its farm has been upgraded. It is a client and
 // a worker.
 func TestDocumentedProgramBesideTheRelease(t *testing.T) {
+	tier.Nightly(t)
 	old := releaseBinary(t)
 	t.Run("farm of the release", func(t *testing.T) { checkDocumentedProgram(t, buildDocumentedProgram(t), old, current) })
 	t.Run("library of the release", func(t *testing.T) {
@@ -70,6 +74,7 @@ func main() {}
 // A job and a schedule of a program that the last release has stored continue when this version
 // repeats their commands, although it compiles another executable from the same source.
 func TestRepeatedCommandsOfTheRelease(t *testing.T) {
+	tier.Gate(t)
 	needConfinement(t)
 	old := releaseBinary(t)
 	stopped := &dev{dir: t.TempDir()}

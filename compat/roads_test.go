@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/taskopts"
 )
 
@@ -56,6 +57,7 @@ var expectedWarnings = regexp.MustCompile(`(?m)^.* WARN farm: (of the type \S+ f
 
 // Values of generated types arrive unchanged through each pair of a way in and a way out. Compiled Go is the oracle.
 func TestValueRoads(t *testing.T) {
+	tier.Nightly(t)
 	program := buildProgram(t, writeRoads(t)...)
 	farm := startNode(t, t.TempDir(), nil, "--data", "data", "--slots", "3")
 	out, err := farm.program(t, program).CombinedOutput()

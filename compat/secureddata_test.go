@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 )
 
 // exitRefused is the exit code of a command that the farm refuses.
@@ -75,6 +76,7 @@ const anything = "(anything)"
 
 // The current farm opens the secured data folders of release 0.2 and continues their tasks.
 func TestSecuredData(t *testing.T) {
+	tier.Gate(t)
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
 			farm := unpackSecured(t, "testdata/stored/0.2-"+store+".tar.gz", time.Minute)
@@ -86,6 +88,7 @@ func TestSecuredData(t *testing.T) {
 
 // The current farm restores the backups of release 0.2, as a whole and by namespace.
 func TestReleasedBackups(t *testing.T) {
+	tier.Gate(t)
 	for name, key := range map[string]args{"plain": nil, "encrypted": {"--key", "backup.key"}} {
 		t.Run(name, func(t *testing.T) {
 			file, err := filepath.Abs("testdata/stored/0.2-" + name + ".backup")

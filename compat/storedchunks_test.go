@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.5 contain the same farm. Its queue "later" is paused.
@@ -18,6 +20,7 @@ const (
 
 // The current farm opens the data folder of release 0.5, whose large values are files beside the log.
 func TestStoredChunks(t *testing.T) {
+	tier.Gate(t)
 	needConfinement(t)
 	farm := unpackSecured(t, storedChunksFolder, 15*time.Minute)
 	farm.mustRun(t, "verify", ".farm/n1")
@@ -26,6 +29,7 @@ func TestStoredChunks(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredChunksInABackup(t *testing.T) {
+	tier.Gate(t)
 	needConfinement(t)
 	file, err := filepath.Abs(storedChunksBackup)
 	if err != nil {
@@ -41,6 +45,7 @@ func TestStoredChunksInABackup(t *testing.T) {
 
 // The tasks of that release expire by their own periods.
 func TestStoredRetention(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackSecured(t, storedChunksFolder, 9*24*time.Hour)
 	farm = startDev(t, farm.dir, farm.env, "-n", "1")
 	deadline := time.Now().Add(2 * commandTimeout)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.7 contain the same farm. Its queue "later" is paused, and its deployment
@@ -21,6 +22,7 @@ const (
 
 // The current farm opens the data folder of release 0.7, runs its executables and timers, and deploys over them.
 func TestStoredDeployment(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackDeployment(t, storedDeploymentFolder)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredDeployment(t, farm, func(t *testing.T) *dev {
@@ -30,6 +32,7 @@ func TestStoredDeployment(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredDeploymentInABackup(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackDeployment(t, storedDeploymentFolder) // it has the tokens and the programs
 	farm.replaceByBackup(t, storedDeploymentBackup)
 	checkStoredDeployment(t, farm, func(t *testing.T) *dev {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.4 contain the same farm. Its queue "later" is paused.
@@ -20,6 +22,7 @@ const (
 
 // The current farm opens the data folder of release 0.4, and continues its jobs by their rules.
 func TestStoredJobs(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackStoredJobs(t)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredJobs(t, startDev(t, farm.dir, farm.env, "-n", "1"))
@@ -27,6 +30,7 @@ func TestStoredJobs(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredJobsInABackup(t *testing.T) {
+	tier.Gate(t)
 	file, err := filepath.Abs(storedJobsBackup)
 	if err != nil {
 		t.Fatal(err)

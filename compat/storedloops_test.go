@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.9 contain the same farm. Its queues "later", "never"
@@ -23,6 +24,7 @@ const (
 // The current farm opens the data folder of release 0.9, continues its steps, loops, timers and
 // batches, and deploys over its executable.
 func TestStoredLoops(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackDeployment(t, storedLoopsFolder)
 	farm.takeChunksFrom(t, storedLoopsBackup)
 	farm.mustRun(t, "verify", ".farm/n1")
@@ -31,6 +33,7 @@ func TestStoredLoops(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredLoopsInABackup(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackDeployment(t, storedLoopsFolder) // it has the tokens and the source
 	farm.replaceByBackup(t, storedLoopsBackup)
 	checkStoredClub(t, farm, "restored")

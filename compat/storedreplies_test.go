@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.8 contain the same farm. Its queues "later" and
@@ -20,6 +21,7 @@ const (
 // The current farm opens the data folder of release 0.8, continues its replies, named timers and
 // steps, and deploys over its service.
 func TestStoredReplies(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackDeployment(t, storedRepliesFolder)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredShop(t, farm, func(t *testing.T) *dev {
@@ -29,6 +31,7 @@ func TestStoredReplies(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredRepliesInABackup(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackDeployment(t, storedRepliesFolder) // it has the tokens and the source
 	farm.replaceByBackup(t, storedRepliesBackup)
 	checkStoredShop(t, farm, func(t *testing.T) *dev {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 )
 
 // The folder n1 of the archive of release 0.11 and its backup contain the same farm. Its queue
@@ -23,6 +24,7 @@ const (
 
 // The current farm opens the data folder of release 0.11, and continues its loops, jobs and schedule.
 func TestStoredSprints(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackWithSecret(t, storedSprintsFolder)
 	farm.mustRun(t, "verify", "n1")
 	checkStoredSprints(t, farm)
@@ -30,6 +32,7 @@ func TestStoredSprints(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredSprintsInABackup(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackWithSecret(t, storedSprintsFolder) // it has the secret and the sources
 	backup, err := filepath.Abs(storedSprintsBackup)
 	if err != nil {

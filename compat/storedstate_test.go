@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.6 contain the same farm. Its queue "later" is paused. The archive also
@@ -19,6 +21,7 @@ const (
 
 // The current farm opens the data folder of release 0.6, with its patched and declared variables and its waiting handlers.
 func TestStoredState(t *testing.T) {
+	tier.Gate(t)
 	needConfinement(t)
 	farm := unpackSecured(t, storedStateFolder, 15*time.Minute)
 	farm.mustRun(t, "verify", ".farm/n1")
@@ -27,6 +30,7 @@ func TestStoredState(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredStateInABackup(t *testing.T) {
+	tier.Gate(t)
 	needConfinement(t)
 	file, err := filepath.Abs(storedStateBackup)
 	if err != nil {
@@ -42,6 +46,7 @@ func TestStoredStateInABackup(t *testing.T) {
 
 // The methods of a program continue with the fields that this release has stored.
 func TestStoredFieldsOfMethods(t *testing.T) {
+	tier.Nightly(t)
 	needConfinement(t)
 	farm := unpackSecured(t, storedStateFolder, 15*time.Minute)
 	farm = startDev(t, farm.dir, farm.env, "-n", "1")
@@ -59,6 +64,7 @@ func TestStoredFieldsOfMethods(t *testing.T) {
 
 // A handler that has waited for a time since that release runs when the time has come.
 func TestStoredWaitEnds(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackSecured(t, storedStateFolder, 3*24*time.Hour)
 	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
 	farm = startDev(t, farm.dir, farm.env, "-n", "1")

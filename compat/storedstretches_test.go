@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 )
 
 // The folder n1 of the archive of release 0.10 and its backup contain the same farm. Its queues
@@ -24,6 +25,7 @@ const (
 // The current farm opens the data folders of release 0.10, and continues their loops, scripts,
 // steps and jobs.
 func TestStoredStretches(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackWithSecret(t, storedStretchesFolder)
 	for _, data := range []string{"n1", "paused", "resumed"} {
 		farm.mustRun(t, "verify", data)
@@ -43,6 +45,7 @@ func TestStoredStretches(t *testing.T) {
 
 // The current farm does the same with the backups of that release.
 func TestStoredStretchesInABackup(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackWithSecret(t, storedStretchesFolder) // it has the secret and the backup of the paused farm
 	backup, err := filepath.Abs(storedStretchesBackup)
 	if err != nil {

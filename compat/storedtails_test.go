@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 )
 
 // The archives in this file have logs that must be replayed under the rules of the releases that
@@ -18,6 +19,7 @@ import (
 // The node was killed right after its client had printed the result of a loop, so the end of that
 // loop is only in the log. Both the node and a backup of its folder keep the result.
 func TestStoredTails(t *testing.T) {
+	tier.Gate(t)
 	for _, release := range []string{"0.10", "0.11"} {
 		t.Run(release, func(t *testing.T) {
 			farm := unpackOpen(t, "testdata/stored/"+release+"-killed.tar.gz")
@@ -42,6 +44,7 @@ func TestStoredTails(t *testing.T) {
 // Releases 0.10 and 0.11 have run in the same folder, and its log still begins with the first entry.
 // A node that joins replays all of it, and gets the same state.
 func TestStoredLogForANewNode(t *testing.T) {
+	tier.Gate(t)
 	stopped := unpackOpen(t, "testdata/stored/0.11-upgraded.tar.gz")
 	stopped.verifyCopy(t)
 	first := stopped.startFolder(t, "n1")

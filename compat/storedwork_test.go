@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // The data folder and the backup of release 0.3 contain the same farm.
@@ -58,6 +60,7 @@ var continuedWork = []step{
 // The current farm opens the data folder of release 0.3, runs its commands and its compiled program, and
 // answers the released HTTP routes about them.
 func TestStoredWork(t *testing.T) {
+	tier.Gate(t)
 	farm := unpackStored(t)
 	farm.mustRun(t, "verify", ".farm/n1")
 	farm = startDev(t, farm.dir, farm.env, "-n", "1")
@@ -67,6 +70,7 @@ func TestStoredWork(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredWorkInABackup(t *testing.T) {
+	tier.Gate(t)
 	file, err := filepath.Abs(storedBackup)
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/released"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks/taskstest/conform"
 )
@@ -16,6 +17,7 @@ import (
 // This test fails if this version schedules differently from the release. Such a rule must wait for
 // the open level, and its work belongs in worksOfTheOpenLevel.
 func TestRollingUpgrade(t *testing.T) {
+	tier.Gate(t)
 	needConfinement(t)
 	m := startMixed(t)
 	before, after := side{"old", m.old}, side{"new", current}
@@ -78,5 +80,6 @@ func (m *mixed) checkNoReturn() {
 
 // The library of this version, with its handlers, works with a node that is not upgraded yet.
 func TestLibraryOnANodeOfTheRelease(t *testing.T) {
+	tier.Nightly(t)
 	conform.Run(t, startNodeOf(t, releaseBinary(t), t.TempDir(), nil, "--data", "data", "--slots", "4").addrs)
 }

@@ -14,6 +14,7 @@ import (
 	"farm/internal/base/sys/clock"
 	"farm/internal/dev/released"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
 
 // corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
@@ -29,6 +30,7 @@ const maxShownDifferences = 30
 // Generated uses of values and of subtasks have the same outcome with the library and the farm of this version as with
 // those of the last release.
 func TestGeneratedUses(t *testing.T) {
+	tier.Gate(t)
 	plan := usePlan{
 		seed:          seeds.Chosen(),
 		furtherTrials: seeds.Count(gateUses.furtherTrials, len(paddings)),
@@ -41,7 +43,7 @@ func TestGeneratedUses(t *testing.T) {
 		t.Errorf("%d uses differ between release %s (-) and this version (+):\n%s", len(open), released.Last.Version, strings.Join(shown, "\n"))
 	}
 	// Only a whole run with the usual seed is sure to contain the use for which an entry was written.
-	if len(unused) > 0 && plan.seed == gateUses.seed && !testing.Short() {
+	if len(unused) > 0 && plan.seed == gateUses.seed && tier.IsNightly {
 		t.Errorf("remove these entries of the list corrected, which match no difference: %q", unused)
 	}
 }

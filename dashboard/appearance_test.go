@@ -11,6 +11,8 @@ import (
 
 	"github.com/chromedp/cdproto/accessibility"
 	"github.com/chromedp/chromedp"
+
+	"farm/internal/dev/tier"
 )
 
 var (
@@ -25,6 +27,7 @@ var docPictures = map[string]struct {
 }{"overview": {"light", 780}, "stream": {"light", 468}, "namespace": {"dark", 810}}
 
 func TestAppearance(t *testing.T) {
+	tier.Nightly(t)
 	b, _ := newTab(t)
 	for _, page := range samplePages {
 		b.open(page.path)
@@ -88,6 +91,7 @@ func (b *tab) checkNames(page string) {
 }
 
 func TestSkipLinkAndTheme(t *testing.T) {
+	tier.Nightly(t)
 	b, _ := newTab(t)
 	b.open("queues")
 	b.do(chromedp.KeyEvent("\t\r"))

@@ -13,10 +13,12 @@ import (
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestFromTheOverviewToTheCause(t *testing.T) {
+	tier.Gate(t)
 	b, _ := newTab(t)
 	b.open("")
 	b.press("#failures", "connection refused")
@@ -40,6 +42,7 @@ func TestFromTheOverviewToTheCause(t *testing.T) {
 }
 
 func TestChangeAllMatchingTasks(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	queue := tasks.NewID()
 	expect := func(state tasks.State, want int) {
@@ -81,6 +84,7 @@ func TestChangeAllMatchingTasks(t *testing.T) {
 }
 
 func TestRetryAndRemoveATask(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	const markup = `<b id="injected">bold</b>`
 	id := tasks.NewID()
@@ -104,6 +108,7 @@ func TestRetryAndRemoveATask(t *testing.T) {
 }
 
 func TestJobAndItsSlowInput(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	b.open("stream?job=sweep")
 	b.until("$$('rect').length >= 60 && $('rect.failed') && $$('.lanes svg').every((e) => e.clientHeight == 44)")
@@ -124,6 +129,7 @@ func TestJobAndItsSlowInput(t *testing.T) {
 }
 
 func TestCancelAndRetryAJob(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	id := tasks.NewID()
 	check(t, f.PauseQueue(t.Context(), id))
@@ -147,6 +153,7 @@ func (b *tab) runCell(source string) {
 }
 
 func TestNotebook(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	name := tasks.NewID()
 	b.open("namespace?name=shop")
@@ -181,6 +188,7 @@ func TestNotebook(t *testing.T) {
 }
 
 func TestQueuesSchedulesAndWorkers(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	name := tasks.NewID()
 	b.open("queue?name=" + name)
@@ -214,6 +222,7 @@ func TestQueuesSchedulesAndWorkers(t *testing.T) {
 }
 
 func TestDashboardOfANodeBehindAProxy(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	proxy := httptest.NewServer(http.StripPrefix("/ops/farm", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(&url.URL{Scheme: "http", Host: f.nodes.HTTPAddrs()[0]})

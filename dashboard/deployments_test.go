@@ -6,10 +6,12 @@ import (
 	"slices"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestDeployments(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	allowsPrograms := func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, "program") }
 	if !slices.ContainsFunc(must(f.Status(t.Context()))(t).Workers, allowsPrograms) && os.Getenv("FARM_TEST_TOOLS") != "required" {

@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestGroupsOfNamespaces(t *testing.T) {
+	tier.Nightly(t)
 	f, prefix := sharedFarm(t), tasks.NewID()
 	u := f.signIn(t, f.nodes.Token())
 	for _, name := range []string{prefix + "0", prefix + "1", prefix + "10"} {

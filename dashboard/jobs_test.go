@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestIncompleteJobSaysSo(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	id := must(f.OpenJob(t.Context(), tasks.JobSpec{}))(t)
 	must(f.Submit(t.Context(), tasks.Task{Job: id, Source: "1", Labels: map[string]string{"no": "worker"}}))(t)
@@ -25,6 +27,7 @@ func TestIncompleteJobSaysSo(t *testing.T) {
 
 // No worker has the grant, so the test needs no sandbox.
 func TestPagesShowCommands(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	id := "commands-" + tasks.NewID()
 	m := tasks.Map{ID: id, Command: []string{"grep", "<b>", "{}"}, Env: map[string]string{"KEY": "hidden"}, Files: map[string][]byte{"a": {1}},
@@ -47,6 +50,7 @@ func TestPagesShowCommands(t *testing.T) {
 }
 
 func TestPagesSayWhyAJobWaits(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	id := "gpu-" + tasks.NewID()
 	m := tasks.Map{ID: id, Source: "func F(n int) int { return n }", Call: "F", Resources: map[string]int{"gpu": 1}}
@@ -73,6 +77,7 @@ func TestPagesSayWhyAJobWaits(t *testing.T) {
 }
 
 func TestPagesShowTheVerdict(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleRead})
 	u := f.signIn(t, token)
@@ -98,6 +103,7 @@ func TestPagesShowTheVerdict(t *testing.T) {
 }
 
 func TestDownloadOfResults(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	id := tasks.NewID()
 	m := tasks.Map{ID: id, Source: `func F(s string) string { return "<b>" + s }`, Call: "F"}

@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestOverviewShowsLoops(t *testing.T) {
+	tier.Gate(t)
 	f := sharedFarm(t)
 	cell := tasks.Task{ID: "annealing", Source: `import "farm"; 1 / (3 - farm.Round())`}
 	if _, err := f.View("melt0", "melt1").Step(t.Context(), cell, tasks.StepOptions{Rounds: 5}); err == nil {
@@ -30,6 +32,7 @@ func TestOverviewShowsLoops(t *testing.T) {
 }
 
 func TestPageOfALoop(t *testing.T) {
+	tier.Gate(t)
 	b, f := newTab(t)
 	group := f.View("rod0", "rod1")
 	must(group.Run(t.Context(), tasks.Task{Source: `import ("farm"; "fmt"; "math"); bad := 20`}))(t)

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // The page loads only a part of a long list, and links to the next part.
 func TestLongListOfNamespaces(t *testing.T) {
+	tier.Nightly(t)
 	f, id := sharedFarm(t), tasks.NewID()
 	const count = 1003
 	name := func(i int) string { return fmt.Sprintf("%s-%04d", id, i) }

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestTypoLeavesNothingToRetry(t *testing.T) {
+	tier.Nightly(t)
 	f, ns := sharedFarm(t), tasks.NewID()
 	u := f.signIn(t, f.nodes.Token())
 	run := func(source string) { u.post("ns-exec?name="+ns, url.Values{"source": {source}}) }
@@ -51,6 +53,7 @@ func TestTypoLeavesNothingToRetry(t *testing.T) {
 }
 
 func TestPagesShowMatricesAndPrivateFields(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	u, ns := f.signIn(t, f.nodes.Token()), f.Namespace(tasks.NewID())
 	cell := must(ns.Exec(t.Context(), `import "gonum.org/v1/gonum/mat"

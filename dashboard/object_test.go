@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -34,6 +35,7 @@ func (o *Order) Remind() { fmt.Println("reminded") }
 `
 
 func TestPagesExplainAnObject(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	allowsPrograms := func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, "program") }
 	if !slices.ContainsFunc(must(f.Status(t.Context()))(t).Workers, allowsPrograms) && os.Getenv("FARM_TEST_TOOLS") != "required" {

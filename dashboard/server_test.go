@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -106,6 +107,7 @@ func TestGuards(t *testing.T) {
 }
 
 func TestLinkWorksOnce(t *testing.T) {
+	tier.Gate(t)
 	f := sharedFarm(t)
 	_, code, _ := strings.Cut(must(f.pages.Link(t.Context(), f.Client))(t), "#")
 	first, second := f.stranger(t), f.stranger(t)
@@ -150,6 +152,7 @@ func TestRequestLinkProtectsTheToken(t *testing.T) {
 }
 
 func TestRightsOfTheToken(t *testing.T) {
+	tier.Gate(t)
 	f := sharedFarm(t)
 	readToken, _ := f.newToken(t, tasks.TokenOptions{})
 	narrowToken, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{"own-*"}})
@@ -178,6 +181,7 @@ func TestRightsOfTheToken(t *testing.T) {
 }
 
 func TestLookingAtAVariableRunsNoCode(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	ns := f.Namespace(tasks.NewID())
 	must(ns.Exec(t.Context(), `type T struct{ N int }
@@ -195,6 +199,7 @@ v := T{12345}`))(t)
 }
 
 func TestFiltersAndMistakes(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	u := f.signIn(t, f.nodes.Token())
 	for path, want := range map[string]string{
@@ -234,6 +239,7 @@ func TestFiltersAndMistakes(t *testing.T) {
 }
 
 func TestRevokedTokenIsSignedOut(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	token, id := f.newToken(t, tasks.TokenOptions{})
 	u := f.signIn(t, token)
@@ -255,6 +261,7 @@ func between(page, start, end string) string {
 }
 
 func TestShownCommandsWork(t *testing.T) {
+	tier.Gate(t)
 	f := sharedFarm(t)
 	u := f.signIn(t, f.nodes.Token())
 	all := filterForm{"state": "failed", "since": "24h", "until": "2026-01-31T12:00:00Z", "label": "a=b,c=d", "error": "it's", "by": "x.3f9a12c4"}
@@ -280,6 +287,7 @@ func TestShownCommandsWork(t *testing.T) {
 }
 
 func TestTextSearchContinues(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	u, queue := f.signIn(t, f.nodes.Token()), tasks.NewID()
 	f.fail(t, 2, "needle", tasks.Task{Queue: queue})

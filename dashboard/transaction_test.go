@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -28,6 +29,7 @@ func (u *httpUser) expect(path string, texts ...string) {
 }
 
 func TestCellThatWaits(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	tenant, owner := tasks.NewID(), tasks.NewID()
 	f.exec(t, tenant, "Money := 20")
@@ -58,6 +60,7 @@ farm.Send(%[1]q, "Thank", "for the flat")`, owner))
 }
 
 func TestWaitingCellsDoNotHideNewOnes(t *testing.T) {
+	tier.Nightly(t)
 	f, name := sharedFarm(t), tasks.NewID()
 	for range notebookTasks {
 		cell := must(f.Submit(t.Context(), tasks.Task{Namespace: name, Source: `import "farm"; farm.Wait(false)`}))(t)
@@ -68,6 +71,7 @@ func TestWaitingCellsDoNotHideNewOnes(t *testing.T) {
 }
 
 func TestConflictInALargeTransaction(t *testing.T) {
+	tier.Nightly(t)
 	f, id := sharedFarm(t), tasks.NewID()
 	var names []string
 	for i := range maxNamespaces + 1 {

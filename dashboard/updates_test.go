@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
 func TestUpdatesDoNotMoveRows(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	queue := tasks.NewID()
 	f.fail(t, 1, "the older one", tasks.Task{Queue: queue})
@@ -27,6 +29,7 @@ func TestUpdatesDoNotMoveRows(t *testing.T) {
 }
 
 func TestLiveOutputKeepsTheSelection(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	task := must(tasks.Declare[int, any]("export", tasks.Task{}).Submit(t.Context(), f.Client, 0))(t)
 	f.lines <- "first line"
@@ -46,6 +49,7 @@ func TestLiveOutputKeepsTheSelection(t *testing.T) {
 }
 
 func TestStreamsLeaveConnectionsFree(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	u := f.signIn(t, f.nodes.Token())
 	var open []io.Reader
@@ -64,6 +68,7 @@ func TestStreamsLeaveConnectionsFree(t *testing.T) {
 }
 
 func TestNodesDieWhileThePageIsOpen(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	b.open("")
 	b.see("#nodes", "3 of 3 answer")

@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 var manyWorkers = flag.Int("workers", PageRows+5, "number of further workers in TestManyWorkers; more than a page has")
 
 func TestSlowStepsOfATask(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	large := must(f.Run(t.Context(), tasks.Task{Namespace: "large", Source: "data := make([]byte, 2<<20)"}))(t)
 	defer func() { check(t, f.Namespace("large").Drop(t.Context())) }()
@@ -23,6 +25,7 @@ func TestSlowStepsOfATask(t *testing.T) {
 }
 
 func TestUsageOfTasksAndJobs(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	busy := must(f.Run(t.Context(), tasks.Task{Source: "b := make([]byte, 40<<20)\nfor i := 0; i < len(b); i += 64 {\n\tb[i] = 1\n}\nlen(b)"}))(t)
 	b.open("task?id=" + busy.ID)
@@ -48,6 +51,7 @@ func TestWorkerWithoutTheSandboxIsMarked(t *testing.T) {
 }
 
 func TestManyWorkers(t *testing.T) {
+	tier.Nightly(t)
 	b, f := newTab(t)
 	workers := func() int { return len(must(f.Status(t.Context()))(t).Workers) }
 	await := func(n int) {

@@ -6,12 +6,14 @@ import (
 
 	"farm/embedded"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/internal/run/sandbox"
 	"farm/tasks"
 	"farm/worker"
 )
 
 func TestCommandsNeedAllowAndASecuredFarm(t *testing.T) {
+	tier.Gate(t)
 	if err := sandbox.CheckCommands(); err != nil {
 		t.Skip(err)
 	}

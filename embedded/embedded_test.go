@@ -15,6 +15,7 @@ import (
 
 	"farm/embedded"
 	"farm/internal/base/net/ports"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -47,6 +48,7 @@ func open(t *testing.T, dir string, o embedded.Options) *embedded.Farm {
 // Data remains when a folder is closed and opened again, with one replica and with three. A
 // closed farm leaves nothing running.
 func TestOpenedAgain(t *testing.T) {
+	tier.Gate(t)
 	for _, n := range []int{1, 3} {
 		dir := t.TempDir()
 		for i := 1; i <= 2; i++ {
@@ -82,6 +84,7 @@ func TestOpenedAgain(t *testing.T) {
 }
 
 func TestRefused(t *testing.T) {
+	tier.Gate(t)
 	dir := t.TempDir()
 	open(t, dir, embedded.Options{})
 	if _, err := embedded.Open(t.Context(), dir, embedded.Options{}); !errors.Is(err, embedded.ErrInUse) {
@@ -100,6 +103,7 @@ func TestRefused(t *testing.T) {
 
 // A cell that must be killed runs in a child process, not in the program.
 func TestCellsRunElsewhere(t *testing.T) {
+	tier.Gate(t)
 	f := open(t, t.TempDir(), embedded.Options{})
 	_, err := f.Client().Run(t.Context(), tasks.Task{Source: "for {\n}", Timeout: 100 * time.Millisecond})
 	var failed *tasks.TaskError

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"farm/embedded"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -101,6 +102,7 @@ func folded(t *testing.T, run *tasks.MapRun) (all []int) {
 // Each way to read a map of handlers gives each input its result or its failure. The fold gets the
 // results once and in the order of the inputs, and those of a retry last.
 func TestMapOfHandlers(t *testing.T) {
+	tier.Gate(t)
 	c, worker := serveSquares(t)
 	for seed := range uint64(4) {
 		rnd, ctx, id := rand.New(rand.NewPCG(seed, 0)), t.Context(), fmt.Sprint("job", seed)
@@ -178,6 +180,7 @@ func paged(ctx context.Context, c *tasks.Client, id string) func(func(json.RawMe
 
 // A cancelled map of handlers continues with the same handler and inputs, and with no others.
 func TestMapOfHandlersContinues(t *testing.T) {
+	tier.Gate(t)
 	c, worker := serveSquares(t)
 	ctx, inputs := t.Context(), []int{1, 2, 3, 4, 5}
 	spec := tasks.Map{ID: "j", Handler: "square", Source: collect, FoldNamespace: "j", FoldCall: "Add"}
@@ -209,6 +212,7 @@ func TestMapOfHandlersContinues(t *testing.T) {
 // The fold also gets the results of the tasks that the handler submits to the job for itself, but not
 // those of other handlers. A handler without a result has the result null.
 func TestMapOfHandlersWithOtherResults(t *testing.T) {
+	tier.Gate(t)
 	c, _ := serveSquares(t)
 	run := c.Map(tasks.Map{Handler: "halve", Source: collect, FoldNamespace: "halves", FoldCall: "Add"}, tasks.Values([]int{8, 3}))
 	if got := describe(t, run.Results(t.Context())); fmt.Sprint(got) != "[8 3]" {
@@ -225,6 +229,7 @@ func TestMapOfHandlersWithOtherResults(t *testing.T) {
 
 // With Strict, a fold refuses results with fields that its parameter lacks.
 func TestStrictFoldOfHandler(t *testing.T) {
+	tier.Gate(t)
 	c, _ := serveSquares(t)
 	for _, strict := range []bool{false, true} {
 		spec := tasks.Map{Handler: "same", Source: "func Add(x struct{ Amount int }) int { return x.Amount }", FoldNamespace: fmt.Sprint(strict), FoldCall: "Add", Strict: strict}
@@ -238,6 +243,7 @@ func TestStrictFoldOfHandler(t *testing.T) {
 
 // A map that is refused leaves the variables of its fold alone.
 func TestInvalidMapOfHandlers(t *testing.T) {
+	tier.Gate(t)
 	c, _ := serveSquares(t)
 	for want, spec := range map[string]tasks.Map{
 		"no Call":         {Handler: "square", Call: "Add"},

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/embedded"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -25,6 +26,7 @@ var flagsAtStart = func() (n int) {
 }()
 
 func TestProgramIsNotInitializedForCells(t *testing.T) {
+	tier.Gate(t)
 	i, err := open(t, t.TempDir(), embedded.Options{}).Client().Run(t.Context(), tasks.Task{Source: "6*7"})
 	if err != nil || string(i.Value) != "42" {
 		t.Errorf("%+v, %v", i, err)

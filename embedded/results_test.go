@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"farm/embedded"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // A cell reads the results of the tasks that it runs after, and the reasons of those that have
 // none.
 func TestResultsOfOthers(t *testing.T) {
+	tier.Gate(t)
 	ctx := t.Context()
 	c := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 2}).Client()
 	list := []tasks.Task{
@@ -39,6 +41,7 @@ fmt.Sprintln(x.N, err, farm.Result("bad", &x), farm.Result("nothing", &x), farm.
 
 // A job with more tasks than one log entry cancels is cancelled as a whole.
 func TestCancelLargeJob(t *testing.T) {
+	tier.Gate(t)
 	ctx := t.Context()
 	c := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client()
 	if err := c.PauseQueue(ctx, "paused"); err != nil {
@@ -69,6 +72,7 @@ func TestCancelLargeJob(t *testing.T) {
 
 // A task of the job that has no result does not take the value of the fold away.
 func TestFoldAfterTaskWithoutResult(t *testing.T) {
+	tier.Gate(t)
 	c := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client()
 	run := c.Map(tasks.Map{Call: "F", FoldNamespace: "all", FoldCall: "Add", Source: `import "farm"` + collect + `
 func F(n int) int {

@@ -19,6 +19,7 @@ import (
 
 	"farm/internal/base/net/ports"
 	"farm/internal/dev/compiled"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -72,8 +73,6 @@ func runPage(t *testing.T, page, bin string) {
 }
 
 // runBlocks is like runPage, for some blocks of the page.
-//
-//farm:long
 func runBlocks(t *testing.T, page string, chosen []block, bin string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -192,14 +191,13 @@ const ready = `for i in $(seq 300); do [ -s .farm/cluster.json ] && break; sleep
 `
 
 func TestStart(t *testing.T) {
+	tier.Gate(t)
 	runPage(t, "../docs/start.md", "")
 }
 
 const readme = "../README.md"
 
 // TestReadme runs the first commands of the README, which kill a node.
-//
-//farm:short
 func TestReadme(t *testing.T) {
 	bin := t.TempDir()
 	binary, err := localfarm.Build(bin)
@@ -216,6 +214,7 @@ func TestReadme(t *testing.T) {
 // TestReadmeDeploys runs the remaining commands of the README. They are not in "make test", because
 // the first program compiles the standard library again.
 func TestReadmeDeploys(t *testing.T) {
+	tier.Gate(t)
 	bin := t.TempDir()
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
@@ -260,6 +259,7 @@ func runFirstCommand(t *testing.T, binary string) (dir string) {
 
 // TestPagesOnAFarm runs the commands of each page on a farm of its own.
 func TestPagesOnAFarm(t *testing.T) {
+	tier.Nightly(t)
 	bin := t.TempDir()
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
@@ -395,6 +395,7 @@ func _() {
 
 // The incomplete Go examples on these pages compile.
 func TestGoOfPages(t *testing.T) {
+	tier.Gate(t)
 	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
 	for _, page := range []string{"../README.md", "../docs/handlers.md", "../docs/types.md"} {
 		parts := 0
@@ -416,6 +417,7 @@ func TestGoOfPages(t *testing.T) {
 
 // A wrong type in the use of a declared handler does not compile.
 func TestWrongUseOfDeclaration(t *testing.T) {
+	tier.Gate(t)
 	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
 	for _, line := range []string{
 		`Resize.Call(ctx, c, "a.png")`, `Resize.Submit(ctx, c, Thumb{})`, `Resize.Task(1)`, `var p Picture; p, err = Resize.Result(ctx, c, "a")`,

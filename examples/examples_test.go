@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -26,6 +27,7 @@ var answersOfPrograms = []string{" 100 0.1,63\n", " 100 0.2,45\n", "drew 20 pict
 	"centre near 9.0", `stencil2: "[86.6 73.7 61.7 `}
 
 func TestExamples(t *testing.T) {
+	tier.Nightly(t)
 	farm, err := localfarm.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

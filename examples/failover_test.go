@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/examples/kmeans/model"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -110,6 +111,7 @@ func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p work
 }
 
 func TestExamplesSurviveTheirLeader(t *testing.T) {
+	tier.Nightly(t)
 	f, here := &fragileFarm{dir: t.TempDir()}, filepath.Join(checkout(t), "examples")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", f.dir, "./bank", "./kmeans", "./heat/plain").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

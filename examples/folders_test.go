@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -86,6 +87,7 @@ func Fail(e Entry) {
 }
 
 func TestFoldsOfFolders(t *testing.T) {
+	tier.Nightly(t)
 	binary, err := localfarm.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -210,6 +211,7 @@ func (s *site) stop() {
 // TestOperatePages follows the steps of docs/operate.md through the life of one farm, and then
 // restores that farm as docs/backup.md describes.
 func TestOperatePages(t *testing.T) {
+	tier.Nightly(t)
 	s := newSite(t)
 	start := s.section("Start a farm of several machines", 4)
 	startNode := start[2]

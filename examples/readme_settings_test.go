@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -20,6 +21,7 @@ const wantedSettings = "boltdb\nboltdb\nboltdb\n3\nengine yaegi\n"
 // TestReadmeOnYaegiAndBoltDB runs all commands of the README with the variables that it exports for
 // yaegi and raft-boltdb.
 func TestReadmeOnYaegiAndBoltDB(t *testing.T) {
+	tier.Nightly(t)
 	bin := t.TempDir()
 	binary, err := localfarm.Build(bin)
 	if err != nil {

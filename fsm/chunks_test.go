@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
+	"farm/internal/dev/tier"
 	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
@@ -52,6 +53,7 @@ func (r chunkRig) period(n int) {
 
 // Only bbolt allocates memory for a large chunk.
 func TestBudgetOfLargeChunks(t *testing.T) {
+	tier.NoRace(t, "sync.Pool drops memory at random there")
 	const n = 2
 	r := newChunkRig(t, scheduler.NewestLevel, time.Hour)
 	defer mustClose(t, r.Machine)

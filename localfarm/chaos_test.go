@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -39,6 +40,7 @@ func TestKillWaitsForRecovery(t *testing.T) {
 }
 
 func TestNoVictimWhileANodeIsDown(t *testing.T) {
+	tier.Gate(t)
 	c := start(t, ClusterOptions{Dir: t.TempDir(), Nodes: 5}, "good")
 	c.Kill(3)
 	if c.claimVictim(0) == nil {
@@ -59,6 +61,7 @@ func TestNoVictimWhileANodeIsDown(t *testing.T) {
 }
 
 func TestNodeStartsNoCopiesOfItself(t *testing.T) {
+	tier.Gate(t)
 	defer func(args []string) { os.Args = args }(os.Args)
 	os.Args = []string{"shop.test", "node", "--data", "n1"}
 	_, err := Start(t.Context(), ClusterOptions{Dir: t.TempDir(), Env: []string{nodeEnv + "=dies"}})
@@ -68,6 +71,7 @@ func TestNodeStartsNoCopiesOfItself(t *testing.T) {
 }
 
 func TestChaosReportsMistakes(t *testing.T) {
+	tier.Gate(t)
 	c := start(t, ClusterOptions{Dir: t.TempDir()}, "good")
 	wait := func(ctx context.Context, _ int) error {
 		<-ctx.Done()

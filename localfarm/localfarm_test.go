@@ -27,6 +27,7 @@ import (
 	"farm/internal/base/net/ports"
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 )
 
 // The test binary also acts as a node. If this variable is set and the first argument is
@@ -130,6 +131,7 @@ func alive(pid int) bool {
 }
 
 func TestLifeOfACluster(t *testing.T) {
+	tier.Gate(t)
 	avoidFirstPort(t)
 	dir := filepath.Join(t.TempDir(), "deep", "farm")
 	c := start(t, ClusterOptions{Dir: dir, Args: []string{"--slots", "5"}}, "good")
@@ -171,6 +173,7 @@ func TestLifeOfACluster(t *testing.T) {
 }
 
 func TestKillRestartPause(t *testing.T) {
+	tier.Gate(t)
 	c := start(t, ClusterOptions{Dir: t.TempDir(), OnExit: func(i int, err error) { t.Errorf("node %d: %v", i, err) }}, "good")
 	pid := c.PID(1)
 	if err := c.Kill(1); err != nil || alive(pid) {
@@ -211,6 +214,7 @@ func TestKillRestartPause(t *testing.T) {
 
 // A node runs its own farm command, and after Upgrade the new one.
 func TestUpgrade(t *testing.T) {
+	tier.Gate(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -255,6 +259,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 }
 
 func TestExitIsTold(t *testing.T) {
+	tier.Gate(t)
 	exits := make(chan string, 1)
 	c := start(t, ClusterOptions{Dir: t.TempDir(), OnExit: func(i int, err error) { exits <- fmt.Sprint(i, " ", err) }}, "good")
 	if err := unix.Kill(c.PID(2), unix.SIGKILL); err != nil {
@@ -266,6 +271,7 @@ func TestExitIsTold(t *testing.T) {
 }
 
 func TestANodeThatDiesAtStart(t *testing.T) {
+	tier.Gate(t)
 	avoidFirstPort(t)
 	dir := t.TempDir()
 	_, err := Start(t.Context(), ClusterOptions{Dir: dir, Env: []string{nodeEnv + "=dies"}})
@@ -278,6 +284,7 @@ func TestANodeThatDiesAtStart(t *testing.T) {
 }
 
 func TestANodeThatIsNeverReady(t *testing.T) {
+	tier.Gate(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	_, err := Start(ctx, ClusterOptions{Dir: t.TempDir(), Nodes: 1, Env: []string{nodeEnv + "=deaf"}})
@@ -287,6 +294,7 @@ func TestANodeThatIsNeverReady(t *testing.T) {
 }
 
 func TestPortOfANodeIsTaken(t *testing.T) {
+	tier.Gate(t)
 	avoidFirstPort(t)
 	dir := t.TempDir()
 	c := start(t, ClusterOptions{Dir: dir, Nodes: 1}, "good")
@@ -302,6 +310,7 @@ func TestPortOfANodeIsTaken(t *testing.T) {
 }
 
 func TestStartReportsAnyNodeThatEnds(t *testing.T) {
+	tier.Gate(t)
 	onExit := func(i int, err error) { t.Errorf("OnExit is called for node %d of a failed start: %v", i, err) }
 	_, err := Start(t.Context(), ClusterOptions{Dir: t.TempDir(), Nodes: 2, Env: []string{nodeEnv + "=second-dies"}, OnExit: onExit})
 	if err == nil || !strings.HasPrefix(err.Error(), "node n2 ended") {
@@ -310,6 +319,7 @@ func TestStartReportsAnyNodeThatEnds(t *testing.T) {
 }
 
 func TestANodeThatDoesNotStopIsKilled(t *testing.T) {
+	tier.Gate(t)
 	c := start(t, ClusterOptions{Dir: t.TempDir(), Nodes: 1}, "stubborn")
 	c.grace = 50 * time.Millisecond
 	if err := c.Stop(); err == nil || !strings.Contains(err.Error(), "was killed") || alive(c.PID(0)) {
@@ -319,6 +329,7 @@ func TestANodeThatDoesNotStopIsKilled(t *testing.T) {
 
 // Farms that start at the same moment must not choose the same ports.
 func TestStartsAtTheSameTime(t *testing.T) {
+	tier.Gate(t)
 	const farms = 6
 	used := make([][]NodeAddresses, farms)
 	var wg sync.WaitGroup
@@ -345,6 +356,7 @@ func TestStartsAtTheSameTime(t *testing.T) {
 }
 
 func TestAttach(t *testing.T) {
+	tier.Gate(t)
 	dir := t.TempDir()
 	if _, err := Attach(t.Context(), filepath.Join(dir, "nothing")); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("an absent folder: %v", err)
@@ -412,6 +424,7 @@ func TestLogIsPutAside(t *testing.T) {
 }
 
 func TestPortIsTakenDuringTheStart(t *testing.T) {
+	tier.Gate(t)
 	avoidFirstPort(t)
 	dir := t.TempDir()
 	first := startWithThief(t, dir, false)

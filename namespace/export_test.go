@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/namespace/internal/item"
 )
 
@@ -103,9 +104,8 @@ func TestDamagedExport(t *testing.T) {
 }
 
 // TestEndlessExport reads more than a namespace can hold.
-//
-//farm:long
 func TestEndlessExport(t *testing.T) {
+	tier.Gate(t)
 	if _, err := ReadExport(&endless{}); !isLimit(err) {
 		t.Errorf("a file without end: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 	"farm/namespace/internal/item"
 )
@@ -167,6 +168,7 @@ func TestDelta(t *testing.T) {
 // TestNoInterpreter checks that package namespace links neither the interpreter nor the cluster's
 // packages.
 func TestNoInterpreter(t *testing.T) {
+	tier.Gate(t)
 	out, err := exec.Command("go", "list", "-deps", "farm/namespace").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -29,6 +30,7 @@ func longestManifest() (*api.Manifest, [][]byte) {
 
 // The largest shared, input and output files fit into the messages and log entries of a job, beside the largest input.
 func TestLargestBundles(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
 		user := c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRun, Allow: []string{"program"}}))

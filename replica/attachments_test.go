@@ -14,6 +14,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -49,6 +50,7 @@ func manifestOfText(s string) *api.Manifest {
 
 // The test follows the files of one task from the client to the worker and back.
 func TestAttachmentsAndOutputFiles(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
 		user, machine := c.token(tasks.TokenOptions{Name: "user", Role: tasks.RoleRun, Allow: []string{"program"}}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
@@ -116,6 +118,7 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 
 // The leader stores the bundle of a report, unless it is too large or the worker has no task.
 func TestBundlesInReports(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
 		user := c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRun, Allow: []string{"program"}}))
@@ -148,6 +151,7 @@ func TestBundlesInReports(t *testing.T) {
 }
 
 func TestOfferKeepsChunksThatExpireSoon(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
 		parts := api.NewPartsClient(c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRun})))

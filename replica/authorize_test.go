@@ -16,6 +16,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -172,6 +173,7 @@ func TestEachRoleWithEachCall(t *testing.T) {
 }
 
 func TestPatternsHideObjects(t *testing.T) {
+	tier.Gate(t)
 	c, ctx := startSecured(t), testContext(t)
 	for _, name := range []string{"hidden", "shown"} {
 		_, err := c.admin.Run(ctx, tasks.Task{ID: name, Namespace: name, Source: "x := 4711; x"})
@@ -232,6 +234,7 @@ func TestPatternsHideObjects(t *testing.T) {
 }
 
 func TestWorkerWithToken(t *testing.T) {
+	tier.Nightly(t)
 	c, ctx := startSecured(t), testContext(t)
 	worker := c.login(c.token(tasks.TokenOptions{Name: "worker", Role: tasks.RoleWork, Handlers: []string{"double"}}))
 	serve := func(name string) error {
@@ -263,6 +266,7 @@ func TestWorkerWithToken(t *testing.T) {
 }
 
 func TestJSONMethodsGainNoRights(t *testing.T) {
+	tier.Nightly(t)
 	c, ctx := startSecured(t), testContext(t)
 	bob := c.login(c.token(tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{"b"}}))
 	_, err := bob.Run(ctx, tasks.Task{Namespace: "b", Source: `import "farm"

@@ -9,12 +9,14 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
 // A job fills the memory. Its inputs wait for room, but other work of its queue passes them. The answer to its cancellation
 // comes after the last portion.
 func TestBacklogOfAJob(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		c.cfg[2].memory = 2 << 20

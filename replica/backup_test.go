@@ -16,6 +16,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
 	"farm/scheduler"
@@ -111,6 +112,7 @@ func TestRestoreInPlace(t *testing.T) {
 }
 
 func TestBackupsOfOneNode(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	n := startNode(t, t.TempDir())
 	h, snapshot, err := fetchBackup(t, n)

@@ -24,6 +24,7 @@ import (
 
 // Answers that nobody takes fill only the share of their token, and give it back when their streams end.
 func TestUnreadAnswersShareABudget(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		const size = 6 << 20
 		c := startWithoutWork(newFakeCluster(t))
@@ -69,6 +70,7 @@ func TestUnreadAnswersShareABudget(t *testing.T) {
 
 // The open calls of a token that may only read count over all its streams.
 func TestCallsOfReadersShareABudget(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		h, err := c.admin.Submit(t.Context(), tasks.Task{Handler: "absent"})
@@ -133,6 +135,7 @@ func beginCall(t *testing.T, ch *credential.Channel, method string, options ...g
 
 // Requests that reach no handler fill only the share of their token, and give it back with their connection.
 func TestIncomingMessagesOfReadersShareABudget(t *testing.T) {
+	tier.Gate(t)
 	for name, options := range map[string][]grpc.CallOption{"plain": nil, "compressed": {grpc.UseCompressor(gzip.Name)}} {
 		t.Run(name, func(t *testing.T) {
 			if options != nil && !tier.IsNightly {
@@ -168,6 +171,7 @@ func TestIncomingMessagesOfReadersShareABudget(t *testing.T) {
 
 // A message gives its credit back, so one stream can carry more than any share.
 func TestReadersCanSendMoreThanTheirShare(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		farm, large := api.NewFarmClient(c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRead}))), enlarge(listQueues())
@@ -190,6 +194,7 @@ func TestReadersCanSendMoreThanTheirShare(t *testing.T) {
 
 // The node refuses a method without waiting for the request.
 func TestReadersAreRefusedBeforeTheirRequest(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		_, ended := beginCall(t, c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRead})), api.Parts_Put_FullMethodName)
@@ -202,6 +207,7 @@ func TestReadersAreRefusedBeforeTheirRequest(t *testing.T) {
 
 // A call that waits for a task counts with its size. A follower still holds it when its client has left.
 func TestLargeCallsOfReadersCountMore(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)
 		h, err := c.admin.Submit(t.Context(), tasks.Task{Handler: "absent"})

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 // Set requests that wait for their turn in a namespace need no goroutines.
 func TestWaitingSetsNeedNoGoroutines(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	cl := dial(t, n.API())
 	if r := cl.set("s", "c0", "x", "0"); r.Error != nil {
@@ -62,6 +64,7 @@ func TestWaitingSetsNeedNoGoroutines(t *testing.T) {
 
 // A method of the variable's type decodes the JSON, while other requests create variables.
 func TestConcurrentSetsByMethods(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	cl := dial(t, n.API())
 	source := "type twice struct{ N int }\nfunc (x *twice) UnmarshalJSON(b []byte) error { x.N = 2 * len(b); return nil }\nx := twice{}"

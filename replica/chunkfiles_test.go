@@ -27,6 +27,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/dev/faketime"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -196,6 +197,7 @@ func (c *testCluster) fakeDisks() *[3]atomic.Uint64 {
 const fullDisk = 3 << 20
 
 func TestChunkCommitsOnlyOnAMajority(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		leader, followers, p := c.leader(), c.followers(), oneChunk(1)
@@ -217,6 +219,7 @@ func TestChunkCommitsOnlyOnAMajority(t *testing.T) {
 
 // The files of an upload look unused until it commits. That can take any time, in which their nodes can restart.
 func TestFilesWaitForTheirCommit(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.setLarge(1)
@@ -240,6 +243,7 @@ func TestFilesWaitForTheirCommit(t *testing.T) {
 
 // The leader stops between storing and committing. Its files go away, and the next upload stores them again.
 func TestLeaderEndsBeforeTheCommit(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		leader, p := c.leader(), oneChunk(1)
@@ -260,6 +264,7 @@ func TestLeaderEndsBeforeTheCommit(t *testing.T) {
 
 // A leader stores a chunk, and leads again only after the nodes have removed it.
 func TestLateCommitIsRefused(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		leader, followers, p := c.leader(), c.followers(), oneChunk(1)
@@ -288,8 +293,8 @@ func TestLateCommitIsRefused(t *testing.T) {
 	})
 }
 
-//farm:long
 func TestChunksSurviveTheReplacementOfAllNodes(t *testing.T) {
+	tier.Nightly(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)
 		values := map[string]string{}
@@ -313,6 +318,7 @@ func TestChunksSurviveTheReplacementOfAllNodes(t *testing.T) {
 }
 
 func TestDamagedChunksAreFetched(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.setLarge(1)
@@ -339,6 +345,7 @@ func TestDamagedChunksAreFetched(t *testing.T) {
 
 // A node that has found a damaged file also repairs those that nobody reads.
 func TestDamageStartsAScrub(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.setLarge(1)
@@ -355,6 +362,7 @@ func TestDamageStartsAScrub(t *testing.T) {
 
 // The status names what has a lost chunk. After its removal, backups succeed again.
 func TestLostChunkIsNamed(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.setLarge(1)
@@ -378,6 +386,7 @@ func TestLostChunkIsNamed(t *testing.T) {
 }
 
 func TestWorkerLearnsOfALostChunk(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		c.must(c.admin.Namespace("n").Set(t.Context(), "x", largeJSON(1)))
@@ -395,6 +404,7 @@ func TestWorkerLearnsOfALostChunk(t *testing.T) {
 
 // The other nodes would not keep the chunks that the sender of a backup lacks.
 func TestBackupComesFromANodeWithAllChunks(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		free := c.fakeDisks()
@@ -413,6 +423,7 @@ func TestBackupComesFromANodeWithAllChunks(t *testing.T) {
 
 // A node with a full disk keeps running, but does not count as a copy.
 func TestFullDiskHoldsNoChunks(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		free := c.fakeDisks()
@@ -453,6 +464,7 @@ func TestFullDiskHoldsNoChunks(t *testing.T) {
 
 // The only node that is left lacks a chunk. The farm says so, takes new nodes, and accepts the chunk again.
 func TestRecoveryWithALostChunk(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		p := oneChunk(2)
@@ -485,6 +497,7 @@ func TestRecoveryWithALostChunk(t *testing.T) {
 
 // A backup keeps the files that the farm removes meanwhile. The nodes that join its restore get them with a snapshot.
 func TestBackupDuringARemoval(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.setLarge(1)
@@ -529,6 +542,7 @@ func TestBackupDuringARemoval(t *testing.T) {
 }
 
 func TestLargeValueInFilesCanBeReplaced(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.setLarge(1)
@@ -545,6 +559,7 @@ func TestLargeValueInFilesCanBeReplaced(t *testing.T) {
 }
 
 func TestLocalFarmSharesItsFiles(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, _ := startLocalCluster(t)
 		away := c.followers()[0]
@@ -577,6 +592,7 @@ func TestLocalFarmSharesItsFiles(t *testing.T) {
 
 // Values come and go while single nodes restart, are away or lose their disks.
 func TestChunksSurviveRandomFaults(t *testing.T) {
+	tier.Gate(t)
 	for seed := range uint64(seeds.Count(1, 4)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) { testRandomFaults(t, rand.New(rand.NewPCG(seed, 0))) })

@@ -14,6 +14,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
@@ -38,6 +39,7 @@ func partsClient(t testing.TB, addr string) api.PartsClient {
 // only one or two chunks. Forks, restores and restarts keep the value, and removing the
 // namespaces removes all chunks.
 func TestLargeValue(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	c := dial(t, n.API())
@@ -118,6 +120,7 @@ func oldestVersion(c client, ns string) uint64 {
 // Clients send large values as chunks before they set or import them. The node refuses values
 // with missing chunks.
 func TestSetAndImportLarge(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	c := dial(t, n.API())
 	pc := partsClient(t, n.API())
@@ -220,6 +223,7 @@ func TestInvalidChunkRequests(t *testing.T) {
 
 // A type is in use if a large variable holds its values in interfaces.
 func TestDeleteTypeInLargeVariable(t *testing.T) {
+	tier.Nightly(t)
 	c := dial(t, startNode(t, t.TempDir()).API())
 	succeeded(t, "cell", c.cell("a", "c0", "type T struct{ N int }\ntype Unused int\nbig := make([]any, 100000)\nfor i := range big { big[i] = T{i} }\nlen(big)"))
 	remove := func(id, name string) *api.Reply {

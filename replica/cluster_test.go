@@ -17,6 +17,7 @@ import (
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
@@ -149,6 +150,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 
 // This test uses real sockets, unlike most others without cells.
 func TestAnyNodeTakesAnyCall(t *testing.T) {
+	tier.Gate(t)
 	c := startCluster(t)
 	for i, n := range c.nodes {
 		cl := dial(t, n.API())

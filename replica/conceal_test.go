@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 	"farm/tasks"
@@ -126,6 +127,7 @@ func clearVarying(m protoreflect.Message) {
 // Two farms that differ only in foreign data give a token the same answers, and its lists have exactly the
 // tasks and schedules that it can get by name.
 func TestForeignDataMakesNoDifference(t *testing.T) {
+	tier.Nightly(t)
 	for seed, queues := range [][]string{{"*"}, {"default", "own*"}, {"*"}} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			alone, shared := startTenantFarm(t, queues), startTenantFarm(t, queues)
@@ -179,6 +181,7 @@ func TestForeignDataMakesNoDifference(t *testing.T) {
 }
 
 func TestTokenChangesOnlyItsOwnQueues(t *testing.T) {
+	tier.Nightly(t)
 	f := startTenantFarm(t, []string{"*", "own*"})
 	for name, allowed := range map[string]bool{"default": false, "shared": false, "own-queue": true} {
 		r := f.tenant.call(&api.Call{Op: &api.Call_SetQueue{SetQueue: &api.SetQueue{Name: name, Paused: new(true)}}})

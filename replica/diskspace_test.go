@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/consensus"
 )
 
@@ -78,6 +79,7 @@ func folderSize(dir string) (bytes uint64) {
 // A farm fills its disk with data, which is then removed. Each time the farm takes work again, and
 // the state file shrinks.
 func TestFullFarmRecoversAfterARemoval(t *testing.T) {
+	tier.Nightly(t)
 	for _, kind := range []string{consensus.LogStoreWAL, consensus.LogStoreBoltDB} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

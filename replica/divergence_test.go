@@ -7,11 +7,13 @@ import (
 	"regexp"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
 // A node whose memory has changed ends its process, so the farm runs in a child process.
 func TestOddReplicaExits(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const inChild = "FARM_TEST_ODD_REPLICA"
 	if os.Getenv(inChild) != "" {

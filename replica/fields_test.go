@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/store"
 )
@@ -118,6 +119,7 @@ var validCalls = map[protoreflect.Name]string{
 
 // Each call with an extreme value in any field gets a final answer, and the stream continues.
 func TestEveryFieldOfCalls(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	c := dial(t, startNode(t, t.TempDir()).API())
 	c.set("done", "ns", "x", "1")
@@ -164,9 +166,8 @@ func TestEveryFieldOfCalls(t *testing.T) {
 }
 
 // A report with an extreme value in any field leaves the worker's stream open and its task readable.
-//
-//farm:long
 func TestEveryFieldOfReports(t *testing.T) {
+	tier.Nightly(t)
 	faketime.Test(t, func(t *testing.T) {
 		n := startFakeNode(t, t.TempDir())
 		c := dial(t, n.API())

@@ -26,6 +26,7 @@ import (
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/consensus"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/raftstore"
@@ -167,6 +168,7 @@ func openAndSecured(t *testing.T, test func(*testing.T, *credential.Token)) {
 }
 
 func TestOlderMemberIsRefusedBeforeAnyChange(t *testing.T) {
+	tier.Gate(t)
 	openAndSecured(t, func(t *testing.T, secret *credential.Token) {
 		c := formerFarm(t, secret)
 		older := startFormer(t, c.cfg[1], idleHeartbeat)
@@ -196,6 +198,7 @@ func TestOlderMemberIsRefusedBeforeAnyChange(t *testing.T) {
 
 // A node of another farm has the ID and the address of a silent member.
 func TestOlderStrangerIsNoMember(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := formerFarm(t, nil)
 		stranger := c.cfg[2]
@@ -209,6 +212,7 @@ func TestOlderStrangerIsNoMember(t *testing.T) {
 // The older member starts second, and either node wins the election. The level must stay, because
 // that member could not run again.
 func TestOlderMemberThatAnswersLater(t *testing.T) {
+	tier.Gate(t)
 	for name, heartbeat := range map[string]time.Duration{"leader": eagerHeartbeat, "follower": idleHeartbeat} {
 		t.Run(name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
@@ -244,6 +248,7 @@ func (n *formerNode) awaitLeader(t *testing.T) {
 }
 
 func TestSilentMemberHoldsBackOnlyHigherLevels(t *testing.T) {
+	tier.Gate(t)
 	openAndSecured(t, func(t *testing.T, secret *credential.Token) {
 		c := formerFarm(t, secret)
 		c.startInBackground(0, 1)()
@@ -258,6 +263,7 @@ func TestSilentMemberHoldsBackOnlyHigherLevels(t *testing.T) {
 }
 
 func TestNothingIsServedBelowTheFloor(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := formerFarm(t, nil), testContext(t)
 		var log messages
@@ -322,6 +328,7 @@ func TestNothingIsServedBelowTheFloor(t *testing.T) {
 }
 
 func TestNewNodeRefusesAnOlderFarm(t *testing.T) {
+	tier.Gate(t)
 	openAndSecured(t, func(t *testing.T, secret *credential.Token) {
 		c := newFakeCluster(t)
 		c.cfg[0].Token, c.cfg[1].Token = secret, secret
@@ -334,6 +341,7 @@ func TestNewNodeRefusesAnOlderFarm(t *testing.T) {
 }
 
 func TestPeersBelowTheFloorAreRefused(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := newFakeCluster(t), testContext(t)
 		c.cfg[0].HoldLevel(scheduler.FloorLevel)
@@ -362,6 +370,7 @@ func TestPeersBelowTheFloorAreRefused(t *testing.T) {
 }
 
 func TestRestoreRaisesToTheFloor(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := formerFarm(t, nil), testContext(t)
 		_, err := Verify(ctx, c.cfg[0].Data)
@@ -384,6 +393,7 @@ func TestRestoreRaisesToTheFloor(t *testing.T) {
 
 // The last node of an older farm becomes its only member, and then needs no majority for the floor.
 func TestRecoveryBelowTheFloor(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := formerFarm(t, nil)
 		noError(t, Recover(testContext(t), c.cfg[0].Data, []string{"n2", "n3"}))
@@ -393,6 +403,7 @@ func TestRecoveryBelowTheFloor(t *testing.T) {
 }
 
 func TestHoldLevelBelowTheFloorIsRefused(t *testing.T) {
+	tier.Gate(t)
 	for _, level := range []uint64{0, scheduler.FirstLevel, formerLevel} {
 		cfg := Config{Data: t.TempDir()}
 		cfg.HoldLevel(level)

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // TestInspection uses the calls that describe tasks, maps and namespaces through the client library.
 func TestInspection(t *testing.T) {
+	tier.Nightly(t)
 	c := startSecured(t)
 	testVersionChanges(t, c)
 	testResultPages(t, c)

@@ -18,6 +18,7 @@ import (
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/consensus"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/security"
@@ -25,6 +26,7 @@ import (
 )
 
 func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startFakeSecured(t), testContext(t)
 		removed, known := c.nodes[2].keys, c.nodes[2].store.Trust()
@@ -69,6 +71,7 @@ func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
 }
 
 func TestReturningNodeLearnsNewKeys(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startFakeSecured(t), testContext(t)
 		c.stop(2)
@@ -96,6 +99,7 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 }
 
 func TestRecoverSecuredFarm(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startFakeSecured(t), testContext(t)
 		c.stop(0)
@@ -125,6 +129,7 @@ func TestRecoverSecuredFarm(t *testing.T) {
 
 // Callers without a token must gain nothing that lasts longer than the mixed mode.
 func TestMixedModeKeepsItsKeys(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := &securedCluster{testCluster: startFakeCluster(t)}, testContext(t)
 		plain, err := tasks.Dial(ctx, c.cfg[0].Join...)

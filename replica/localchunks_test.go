@@ -17,6 +17,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -82,6 +83,7 @@ func overwrite(path string) error { return os.WriteFile(path, make([]byte, chunk
 func sealedChunk(seed uint64) chunk.Chunk { return chunk.New(oneChunk(seed).Bytes) }
 
 func TestLocalChunksStayOutOfMessages(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, folder := startLocalCluster(t)
 		for i, n := range c.nodes {
@@ -105,6 +107,7 @@ func TestLocalChunksStayOutOfMessages(t *testing.T) {
 }
 
 func TestLocalChunksSurviveBadFiles(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, folder := startLocalCluster(t)
 		leader := c.leader()
@@ -141,6 +144,7 @@ func TestLocalChunksSurviveBadFiles(t *testing.T) {
 }
 
 func TestLocalChunksNeedTheirHash(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, folder := startLocalCluster(t)
 		wrong := sealedChunk(1)
@@ -157,6 +161,7 @@ func TestLocalChunksNeedTheirHash(t *testing.T) {
 }
 
 func TestLocalChunksOfKilledSendersAreRemoved(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, _ := startLocalCluster(t)
 		noError(t, c.chunkDir(0).Create())
@@ -172,6 +177,7 @@ func TestLocalChunksOfKilledSendersAreRemoved(t *testing.T) {
 }
 
 func TestLocalChunksKeepTheRightsOfTokens(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		nodes := newFakeCluster(t)
 		folder := filepath.Dir(nodes.cfg[0].Data)

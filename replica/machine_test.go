@@ -15,6 +15,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
@@ -44,6 +45,7 @@ func (c *securedCluster) link(name string, token *credential.Token, level uint64
 
 // The tests of transactions and large values also pass if the only worker has a token with patterns.
 func TestMachineRunsEveryCell(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	c := startWithoutWork(newTestCluster(t))
 	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), scheduler.NewestLevel)

@@ -9,6 +9,7 @@ import (
 	"farm/api"
 	"farm/internal/base/net/pace"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 )
 
 // attachMany opens the streams of workers that send nothing after their Hello.
@@ -28,6 +29,7 @@ func attachMany(ctx context.Context, t *testing.T, n *Node, count int, prefix st
 }
 
 func TestManyWorkersSlowTheSignsOfLife(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		n := startFakeNode(t, t.TempDir())
 		members := func() *api.Status {

@@ -9,11 +9,13 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
 // One node of three has little memory. The farm refuses new work before that node is full, also while the node is away.
 func TestFullMemory(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		c.cfg[2].memory = 5 << 20

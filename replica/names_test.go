@@ -19,6 +19,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 )
 
 // The nodes of these tests know each other by host names, which can be outdated. Each node has one
@@ -111,6 +112,7 @@ func (c *testCluster) callAt(i int, x *api.Call) (*api.Reply, error) {
 }
 
 func TestAddressesRotateWhileNamesAreOutdated(t *testing.T) {
+	tier.Gate(t)
 	for name, test := range map[string]struct{ secured, raftIsRight bool }{
 		"open": {}, "secured": {secured: true}, "open with a leader": {raftIsRight: true}, "secured with a leader": {true, true},
 	} {
@@ -179,6 +181,7 @@ func (c *testCluster) checkAllServe() {
 }
 
 func TestFoundingWhileNamesAreOutdated(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newNamedCluster(t)
 		c.point(2, 1)
@@ -192,6 +195,7 @@ func TestFoundingWhileNamesAreOutdated(t *testing.T) {
 
 // n1 reaches n3 under the name of n2, and nobody reaches anything else.
 func TestVoteOfAWrongNodeDoesNotCount(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newNamedCluster(t)
 		c.startAll()
@@ -215,6 +219,7 @@ func TestVoteOfAWrongNodeDoesNotCount(t *testing.T) {
 }
 
 func TestNodeWithoutItsLeaderIsAProblem(t *testing.T) {
+	tier.Gate(t)
 	for _, port := range []string{"API of the leader", "raft of the follower"} {
 		t.Run(port, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
@@ -254,6 +259,7 @@ func TestNodeWithoutItsLeaderIsAProblem(t *testing.T) {
 }
 
 func TestElectionsCutNoNodeOff(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		leader, followers := c.leader(), c.followers()
@@ -281,6 +287,7 @@ func TestElectionsCutNoNodeOff(t *testing.T) {
 
 // A new node gets the IP address of a member that is restarting.
 func TestOutdatedNameRemovesNoMember(t *testing.T) {
+	tier.Gate(t)
 	for name, test := range map[string]struct {
 		outdated time.Duration
 		stays    bool
@@ -307,6 +314,7 @@ func TestOutdatedNameRemovesNoMember(t *testing.T) {
 }
 
 func TestNewNodeIsReadyWhenItVotes(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newNamedCluster(t)
 		c.startAll()
@@ -326,6 +334,7 @@ func TestNewNodeIsReadyWhenItVotes(t *testing.T) {
 }
 
 func TestFirstProbeOfANewNodeWaitsForItsVote(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := newNamedCluster(t)
 		c.startAll()
@@ -364,6 +373,7 @@ func balance(t *testing.T, address string, backends []string) {
 }
 
 func TestJoinThroughALoadBalancer(t *testing.T) {
+	tier.Gate(t)
 	secret := credential.NewFounder()
 	for name, token := range map[string]*credential.Token{"open": nil, "secured": &secret} {
 		t.Run(name, func(t *testing.T) {
@@ -385,6 +395,7 @@ func TestJoinThroughALoadBalancer(t *testing.T) {
 }
 
 func TestAdviceAboutTheAdvertisedName(t *testing.T) {
+	tier.Gate(t)
 	for outdated, want := range map[time.Duration]int32{time.Minute: 0, 125 * time.Second: 1} {
 		faketime.Test(t, func(t *testing.T) {
 			var advice adviceCounter

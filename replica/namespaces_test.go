@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
@@ -61,6 +62,7 @@ func stateAndError(task *api.Task) string { return task.GetState() + " " + task.
 // After a restore, a namespace has its earlier variables and functions again, even if a worker
 // has loaded the newer version. Restores also work after the node restarts.
 func TestRestore(t *testing.T) {
+	tier.Gate(t)
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	c := dial(t, n.API())
@@ -109,6 +111,7 @@ func TestRestore(t *testing.T) {
 // Forks and imports have the same items as the original and change independently. They cannot
 // replace an existing namespace.
 func TestForkAndImport(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	c := dial(t, n.API())
 	succeeded(t, "cell", c.cell("e1", "a", "import \"strings\"\ntype T struct { n int; next *T }\nfunc (t *T) up() string { return strings.ToUpper(t.next.name()) }\n"+

@@ -18,6 +18,7 @@ import (
 	"farm/internal/base/net/hosts"
 	"farm/internal/chunk"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/worker"
 )
 
@@ -126,6 +127,7 @@ func (c client) get(ns, key string) string {
 }
 
 func TestVariablesSurviveRestart(t *testing.T) {
+	tier.Gate(t)
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	c := dial(t, n.API())
@@ -170,6 +172,7 @@ func TestRepeatedSetIsOneChange(t *testing.T) {
 }
 
 func TestConcurrentIncrements(t *testing.T) {
+	tier.Gate(t)
 	n := startNode(t, t.TempDir())
 	c := dial(t, n.API())
 	c.set("s", "c0", "n", "0")

@@ -18,6 +18,7 @@ import (
 
 	"farm/api"
 	"farm/internal/base/net/traceparent"
+	"farm/internal/dev/tier"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/tasks"
@@ -87,6 +88,7 @@ func startTraced(t *testing.T, cfg Config) (*Node, *tasks.Client) {
 }
 
 func TestTraceFollowsTasksAcrossRestart(t *testing.T) {
+	tier.Nightly(t)
 	collector, ctx := startCollector(t), testContext(t)
 	must := func(_ any, err error) {
 		t.Helper()
@@ -145,6 +147,7 @@ func TestTraceFollowsTasksAcrossRestart(t *testing.T) {
 }
 
 func TestTraceIsDropped(t *testing.T) {
+	tier.Nightly(t)
 	on := monitor.TraceConfig{Endpoint: startCollector(t).url}
 	for name, c := range map[string]struct {
 		cfg   Config

@@ -4,10 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
 func TestNodeStatesItsPatience(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ctx := testContext(t)
 	n, err := Start(ctx, Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), Patience: 2 * time.Hour, Logger: testLogger(t)})

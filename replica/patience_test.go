@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 	"farm/worker"
@@ -107,6 +108,7 @@ func awaited(i *tasks.Info) bool {
 }
 
 func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := startPatientFarm(t, false)
 	f.startCellWorker()
@@ -138,6 +140,7 @@ func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
 }
 
 func TestClosedConnectionEndsLongCell(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := startPatientFarm(t, false)
 	conn := f.startCellWorker()

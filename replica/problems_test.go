@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/work/trouble"
 	"farm/scheduler"
 	"farm/tasks"
@@ -15,6 +16,7 @@ import (
 
 // Each way in which accepted work can stop appears in the status, and goes with its remedy.
 func TestStoppedWorkIsAProblem(t *testing.T) {
+	tier.Nightly(t)
 	c, ctx := startSecured(t), testContext(t)
 	admin := c.admin
 	must := func(_ any, err error) {

@@ -20,6 +20,7 @@ import (
 // TestTransactionsUnderLoad checks promises that only matter while other tasks run. Each case gets
 // its sizes and orders from a seeded generator.
 func TestTransactionsUnderLoad(t *testing.T) {
+	tier.Nightly(t)
 	c := startSecured(t)
 	for name, test := range map[string]func(teller, *rand.Rand){
 		"one moment": testOneMoment, "read finishes": testReadFinishes, "update finishes": testUpdateFinishes, "readers": testReadersBlockNobody,

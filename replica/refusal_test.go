@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
 
 func TestRefusals(t *testing.T) {
+	tier.Nightly(t)
 	n, ctx := startNode(t, t.TempDir()), testContext(t)
 	eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
 	c, err := tasks.Dial(ctx, n.API())

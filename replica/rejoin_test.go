@@ -14,6 +14,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/consensus"
 )
 
@@ -66,6 +67,7 @@ func wantRefused(t *testing.T, cfg Config, want error, parts ...string) {
 
 // All nodes move to other machines. They keep their data folders and get new addresses.
 func TestAllNodesMove(t *testing.T) {
+	tier.NoRace(t, "hashicorp/raft reads the record of a moved member without its lock")
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		if r := dial(t, c.nodes[0].API()).set("s", "c0", "x", "42"); r.Error != nil {

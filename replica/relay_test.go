@@ -22,6 +22,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/run/agent"
 	"farm/scheduler"
@@ -198,6 +199,7 @@ func (f *walledFarm) wantContact() {
 }
 
 func TestRelayFollowsEachLeader(t *testing.T) {
+	tier.Gate(t)
 	eachWorkerKind(t, func(_ *testing.T, f *walledFarm, start workerKind) {
 		start(f, tasks.TokenOptions{})
 		f.lead(f.follower)
@@ -211,6 +213,7 @@ func TestRelayFollowsEachLeader(t *testing.T) {
 }
 
 func TestRelayWhateverIsAtTheLeadersAddress(t *testing.T) {
+	tier.Gate(t)
 	for name, block := range map[string]func(f *walledFarm, leader string){
 		"nothing":  func(f *walledFarm, leader string) { f.wall.Refuse(leader) },
 		"the port": func(f *walledFarm, leader string) { f.wall.Divert(leader, f.door.Addr) },
@@ -234,6 +237,7 @@ func TestRelayWhateverIsAtTheLeadersAddress(t *testing.T) {
 
 // No token tells two open farms apart.
 func TestWorkerStaysWithItsOpenFarm(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		wall := slowlinktest.NewWall(t, faketime.Network())
 		c, other := startFakeCluster(t), startTunnelFarm(t)
@@ -245,6 +249,7 @@ func TestWorkerStaysWithItsOpenFarm(t *testing.T) {
 }
 
 func TestRelayOnlyWhileItIsNeeded(t *testing.T) {
+	tier.Gate(t)
 	eachWorkerKind(t, func(t *testing.T, f *walledFarm, start workerKind) {
 		start(f, tasks.TokenOptions{})
 		for _, cfg := range f.cfg {
@@ -268,6 +273,7 @@ func TestRelayOnlyWhileItIsNeeded(t *testing.T) {
 
 // The leader sees a closed connection, but waits for the worker.
 func TestEndOfRelayIsNoDeath(t *testing.T) {
+	tier.Gate(t)
 	eachWorkerKind(t, func(_ *testing.T, f *walledFarm, start workerKind) {
 		start(f, tasks.TokenOptions{})
 		time.Sleep(3 * LeaseTime)
@@ -279,6 +285,7 @@ func TestEndOfRelayIsNoDeath(t *testing.T) {
 }
 
 func TestRelayedWorkerEndsWithItsToken(t *testing.T) {
+	tier.Gate(t)
 	for name, end := range map[string]func(*walledFarm){
 		"revoked": func(f *walledFarm) {
 			_, err := f.admin.RemoveToken(f.t.Context(), "mine")
@@ -305,6 +312,7 @@ func TestRelayedWorkerEndsWithItsToken(t *testing.T) {
 }
 
 func TestRelayedHandlersHaveTheirOwnRights(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		f := startWalledFarm(t)
 		err := <-f.startHandlers(f.token(tasks.TokenOptions{Role: tasks.RoleWork, Handlers: []string{"other"}}))
@@ -328,6 +336,7 @@ func (f *walledFarm) attachIdle(link *uplink.Link) {
 
 // A node could read every chunk. The link is so slow that the large upload takes several leases.
 func TestRelayedChunksHaveTheWorkersRights(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		f, ctx := startWalledFarm(t), t.Context()
 		f.door = slowlinktest.NewTunnel(t, slowlinktest.Proxy(t, f.door.Addr, 128<<10))
@@ -367,6 +376,7 @@ func TestRelayedChunksHaveTheWorkersRights(t *testing.T) {
 }
 
 func TestRelayHasOneDestinationAndALimit(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		f := startWalledFarm(t)
 		token, leader := f.token(tasks.TokenOptions{Role: tasks.RoleWorker}), f.cfg[f.leader()]

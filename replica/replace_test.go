@@ -12,6 +12,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -34,6 +35,7 @@ func (c *testCluster) reinstall(i int, id string) {
 }
 
 func TestReinstalledMachineTakesThePlaceOfItsPredecessor(t *testing.T) {
+	tier.Gate(t)
 	for name, test := range map[string]struct {
 		move func(t *testing.T, cfg *Config)
 		want []string
@@ -65,6 +67,8 @@ func TestReinstalledMachineTakesThePlaceOfItsPredecessor(t *testing.T) {
 
 // A member that moves to the address of a stopped member does not replace it.
 func TestMovedNodeRemovesNoMember(t *testing.T) {
+	tier.Gate(t)
+	tier.NoRace(t, "hashicorp/raft reads the record of a moved member without its lock")
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		c.stop(1)
@@ -80,6 +84,7 @@ func TestMovedNodeRemovesNoMember(t *testing.T) {
 
 // The replacements of two lost nodes have started before the recovery, and join after it.
 func TestRecoverWhileReplacementsWait(t *testing.T) {
+	tier.Gate(t)
 	for _, settings := range []string{"open", "secret", "token"} {
 		t.Run(settings, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
@@ -115,6 +120,7 @@ func TestRecoverWhileReplacementsWait(t *testing.T) {
 
 // The farm has replaced a node while the recovered one was away, which therefore does not know the new key.
 func TestRecoverRefusesAMemberWithAnUnknownKey(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)
 		c.cfg = append(c.cfg, c.cfg[2])
@@ -145,6 +151,7 @@ func TestRecoverRefusesAMemberWithAnUnknownKey(t *testing.T) {
 }
 
 func TestNodesNameARevokedSecret(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)
 		var log messages
@@ -171,6 +178,7 @@ func TestNodesNameARevokedSecret(t *testing.T) {
 
 // Another farm takes the addresses of a worker's farm, as after a restore. The pauses before it shift the waits of the worker.
 func TestServeEndsSoonAfterAnotherFarmAnswers(t *testing.T) {
+	tier.Gate(t)
 	const promised, reconnect = 30 * time.Second, 5 * time.Second
 	for _, outage := range []time.Duration{3 * time.Second, 17 * time.Second} {
 		faketime.Test(t, func(t *testing.T) {

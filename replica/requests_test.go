@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/internal/route"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
@@ -54,6 +55,7 @@ func nextReply(stream api.Farm_DoClient) (*api.Reply, error) {
 
 // While the log stands still, requests fill the budget, then wait, and then are refused. A cancellation is not.
 func TestRequestsShareABudget(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		const admitted = route.MaxRequestBytes / 2 / largeInput
 		const waiting = route.MaxWaitingRequestBytes / (largeInput + streams.Window)
@@ -85,6 +87,7 @@ func TestRequestsShareABudget(t *testing.T) {
 
 // A call that waits for its result holds neither credit nor its inputs.
 func TestAwaitedTasksLeaveTheMemory(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		const count = 40 // enough to fill the cache of the log
 		c := startWithoutWork(newFakeCluster(t))
@@ -111,6 +114,7 @@ func TestAwaitedTasksLeaveTheMemory(t *testing.T) {
 
 // A follower frees the credit of an awaited task when the leader has it. It keeps some inputs for the next leader, and asks the client for the rest.
 func TestFollowerForgetsAwaitedTasks(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		const kept, forgotten = route.MaxKeptRequestBytes / largeInput, 2
 		c := startWithSecret(newFakeCluster(t))
@@ -151,6 +155,7 @@ func TestFollowerForgetsAwaitedTasks(t *testing.T) {
 
 // A request keeps its credit after its client has left, until the log has it.
 func TestAbandonedRequestsKeepTheirCredit(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		const admitted = route.MaxRequestBytes / 2 / largeInput
 		c := startWithoutWork(newFakeCluster(t))

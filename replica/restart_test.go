@@ -13,6 +13,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/dev/diskreplay"
+	"farm/internal/dev/tier"
 	"farm/replica/consensus"
 )
 
@@ -45,6 +46,7 @@ func startAgain(dir, logStore, id string) error {
 // A crash can interrupt the first start between any two changes of the data folder. The node
 // must start again in each case.
 func TestFirstStartSurvivesEveryCrash(t *testing.T) {
+	tier.Nightly(t)
 	for _, kind := range []string{consensus.LogStoreWAL, consensus.LogStoreBoltDB} {
 		t.Run(kind, func(t *testing.T) {
 			r := diskreplay.Record(t, nil, func(dir string, mark func(string)) error {

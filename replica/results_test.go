@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -30,6 +31,7 @@ func add(s string) int { total += len(s); return total }
 // Large results arrive completely at waiting clients, later readers, folds and clients that
 // cannot read chunks, also after a restart.
 func TestLargeResults(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	ctx := testContext(t)
@@ -117,6 +119,7 @@ type person struct {
 // A Go value keeps its shared pointers when it is stored in a variable and read again. Cells
 // see the dynamic types of the values in its interfaces.
 func TestSetGoValues(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	ctx := testContext(t)
 	c, err := tasks.Dial(ctx, n.API())

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // Transactions with the same namespaces run on each other's results before these are committed.
 func TestSeries(t *testing.T) {
+	tier.Nightly(t)
 	ctx := testContext(t)
 	client, err := tasks.Dial(ctx, startNode(t, t.TempDir()).API())
 	if err != nil {

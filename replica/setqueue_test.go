@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 // Many clients create variables in one namespace, while cells change it. All requests succeed,
 // and no failed task remains.
 func TestConcurrentSetsOfNewVariables(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	cl := dial(t, n.API())
 	const sets = 600
@@ -44,6 +46,7 @@ func TestConcurrentSetsOfNewVariables(t *testing.T) {
 // The work for concurrent sets does not grow with the number of variables. Allocations measure that
 // work: to read an item needs at least one.
 func TestSetsShareTheirReads(t *testing.T) {
+	tier.Nightly(t)
 	cl := dial(t, startNode(t, t.TempDir()).API())
 	stream, err := cl.Do(testContext(t))
 	if err != nil {
@@ -76,6 +79,7 @@ func TestSetsShareTheirReads(t *testing.T) {
 
 // Functions in variables need declarations. Setting another variable must not remove them.
 func TestSetKeepsFunctions(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	cl := dial(t, n.API())
 	cells := 0

@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -29,6 +30,7 @@ func dialSlowly(t *testing.T, rate int) *tasks.Client {
 
 // The value travels in chunks, and needs longer than a node may be silent.
 func TestSlowLinkCarriesVariable(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		ns := dialSlowly(t, 400<<10).Namespace("slow")
 		value, rnd := make([]byte, 1600<<10), rand.New(rand.NewPCG(1, 2))
@@ -47,6 +49,7 @@ func TestSlowLinkCarriesVariable(t *testing.T) {
 
 // Submission, assignment, report and answer each need longer than a lease.
 func TestSlowLinkCarriesTask(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c := dialSlowly(t, 128<<10)
 		mux := tasks.NewMux()

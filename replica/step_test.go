@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/work/remark"
 	"farm/scheduler"
 	"farm/tasks"
 )
 
 func TestSteps(t *testing.T) {
+	tier.Gate(t)
 	c := startSecured(t)
 	for name, test := range map[string]func(teller){
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,

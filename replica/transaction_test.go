@@ -16,6 +16,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -81,6 +82,7 @@ func move(tx *tasks.Tx, from, to string) error {
 }
 
 func TestTransactions(t *testing.T) {
+	tier.Gate(t)
 	c := startSecured(t)
 	for name, test := range map[string]func(teller){
 		"skew": testWriteSkew, "wait": testWaiting, "messages": testMessages, "large": testLargeImports, "fold": testImportingFold,

@@ -10,6 +10,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/replica/consensus"
 	"farm/replica/internal/peers"
 )
@@ -28,6 +29,7 @@ func usedFolder(t *testing.T) string {
 }
 
 func TestVerify(t *testing.T) {
+	tier.Nightly(t)
 	dir := usedFolder(t)
 	v, err := Verify(testContext(t), dir)
 	if err != nil || !v.Replayed || v.First != 1 || v.Applied < 6 || v.Hash == "" {
@@ -36,6 +38,7 @@ func TestVerify(t *testing.T) {
 }
 
 func TestVerifyFindsAnotherState(t *testing.T) {
+	tier.Nightly(t)
 	dir, other := usedFolder(t), usedFolder(t)
 	applied := func(dir string) uint64 {
 		v, err := Verify(testContext(t), dir)
@@ -54,6 +57,7 @@ func TestVerifyFindsAnotherState(t *testing.T) {
 }
 
 func TestVerifyFindsDamage(t *testing.T) {
+	tier.Gate(t)
 	for _, file := range []string{"state.db", "raft/wal/*.wal"} {
 		dir := usedFolder(t)
 		paths, err := filepath.Glob(filepath.Join(dir, file))
@@ -118,6 +122,7 @@ func lateReport() *api.Complete {
 
 // Verify finds all damage with which a node refuses to start.
 func TestVerifyRefusesWhatStartRefuses(t *testing.T) {
+	tier.Nightly(t)
 	sound := usedFolder(t)
 	write := func(name, content string) func(string) error {
 		return func(dir string) error { return os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600) }

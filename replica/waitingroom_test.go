@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
 // A cancellation ends a submission that may wait for room, wherever the submission is at that moment.
 func TestCancelWhileWaitingForRoom(t *testing.T) {
+	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
 	eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
 	submit := func(id string) *api.Call {

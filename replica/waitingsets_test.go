@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/base/sys/headroom"
+	"farm/internal/dev/tier"
 	"farm/internal/resources/offer"
 	"farm/replica/internal/background"
 	"farm/scheduler"
@@ -76,6 +77,7 @@ func quotedText(size int) string { return strconv.Quote(strings.Repeat("a", size
 
 // A set of the current value still has an effect if an earlier task changes the variable.
 func TestWaitingSetRestoresTheValue(t *testing.T) {
+	tier.Nightly(t)
 	for _, size := range []int{1, headroom.LargeBytes} {
 		b := startBlockedNamespace(t, quotedText(size))
 		b.send(testContext(t), "other", `"other"`)
@@ -92,6 +94,7 @@ func TestWaitingSetRestoresTheValue(t *testing.T) {
 
 // A repeated set must not report a refusal, because the task of its first call takes effect.
 func TestRepeatedSetNeedsNoMemory(t *testing.T) {
+	tier.Nightly(t)
 	b, value := startBlockedNamespace(t, `""`), quotedText(headroom.LargeBytes)
 	b.send(testContext(t), "large", value)
 	refused := make(chan struct{}, 1)
@@ -111,6 +114,7 @@ func TestRepeatedSetNeedsNoMemory(t *testing.T) {
 
 // A set whose client has left keeps its credit only until its task ends.
 func TestAbandonedSetReleasesItsCredit(t *testing.T) {
+	tier.Nightly(t)
 	defer func(before func() offer.Machine) { offer.Enforced = before }(offer.Enforced)
 	offer.Enforced = func() offer.Machine { return offer.Machine{Memory: 100_000} }
 	b, value := startBlockedNamespace(t, `""`), quotedText(3000) // one such value can wait

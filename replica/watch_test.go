@@ -11,11 +11,13 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // Workers send their progress to the leader, so a watch that stayed at the old one would get none.
 func TestWatchFollowsTheLeader(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startFakeCluster(t), testContext(t)
 		old := c.nodes[c.leader()]
@@ -67,6 +69,7 @@ func TestWatchFollowsTheLeader(t *testing.T) {
 
 // Released clients give up if a stream breaks long after its last event.
 func TestOldLeaderEndsAWatchWithAnEvent(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startFakeCluster(t), testContext(t)
 		old := c.nodes[c.leader()]
@@ -94,6 +97,7 @@ func TestOldLeaderEndsAWatchWithAnEvent(t *testing.T) {
 // gRPC blocks a stream beyond the limit of its connection without an error, so that limit must
 // allow all watches of a node.
 func TestWatchesOfOneConnection(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := dial(t, startFakeNode(t, t.TempDir()).API()), testContext(t)
 		c.call(submitOfHandler("h"))

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -38,6 +39,7 @@ func httpStatus(t *testing.T, url, token string, authority []byte) int {
 }
 
 func TestHTTPOfSecuredFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	c := &securedCluster{testCluster: newTestCluster(t), secret: credential.NewFounder()}
 	for i := range c.cfg {
@@ -127,6 +129,7 @@ func TestHTTPOfLoadingNodeWithOwnCertificate(t *testing.T) {
 }
 
 func TestHTTPOfOpenFarm(t *testing.T) {
+	tier.Nightly(t)
 	start := func(c WebConfig) (*Node, error) {
 		n, err := Start(testContext(t), Config{Data: t.TempDir(), Heartbeat: 20 * time.Millisecond, HTTP: c,
 			Pages: func(context.Context, string) http.Handler { return http.RedirectHandler("/", http.StatusFound) }})

@@ -13,6 +13,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
@@ -229,6 +230,7 @@ func endEverything(s *State) {
 // The references to files are exact after each command, a replica that restarts computes the same, and
 // nothing remains in the end.
 func TestFilesAreReleased(t *testing.T) {
+	tier.Gate(t)
 	accepted := map[string]int{}
 	for seed := range seeds.Range(3, 12) {
 		start := newSecuredState(t)
@@ -336,9 +338,8 @@ func gibibyte(s *State, n int) *chunk.Manifest {
 }
 
 // Output files stay up to their own limit. Beyond it a task fails with the remedy, and the remedy works.
-//
-//farm:long
 func TestLimitOfFiles(t *testing.T) {
+	tier.Gate(t)
 	s := newSecuredState(t)
 	s.want(OK, "", &RaiseLevel{NewestLevel})
 	s.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: runsEverything})

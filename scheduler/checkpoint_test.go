@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/wire"
 )
 
@@ -216,9 +217,8 @@ func (r recordsWithoutData) Put(key string, value []byte) {
 }
 
 // At a limit of the farm a further checkpoint is refused, until a task with checkpoints ends.
-//
-//farm:long
 func TestCheckpointsFillTheFarm(t *testing.T) {
+	tier.Gate(t)
 	for size, fit := range map[int]int{1: MaxCheckpoints, MaxCheckpointBytes: MaxTotalCheckpointBytes / MaxCheckpointBytes} {
 		t.Run(fmt.Sprint(fit), func(t *testing.T) {
 			s := newCheckpointScene(t)

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/resources"
 )
 
@@ -170,6 +171,7 @@ func (s slotFarm) randomStep(random *rand.Rand, id string) (c Command, by string
 }
 
 func TestLoadedStateFillsOwnSlotsAlike(t *testing.T) {
+	tier.Gate(t)
 	random := rand.New(rand.NewPCG(1, 0))
 	running, loaded := newSlotFarm(t), newSlotFarm(t)
 	running.addWorker("n2")

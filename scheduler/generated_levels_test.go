@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	. "farm/scheduler"
 )
 
@@ -203,6 +204,7 @@ func (change *levelChange) find(t *testing.T, d intendedDifference) *comparison 
 
 // An intended difference that no history has could only hide a fault.
 func TestGeneratedDifferencesOccur(t *testing.T) {
+	tier.Gate(t)
 	for _, d := range openLevel.intended {
 		if openLevel.find(t, d) == nil {
 			t.Errorf("no history with only %q shows that %s", d.needs, d.reason)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	. "farm/scheduler"
 )
 
@@ -55,6 +56,7 @@ func TestGeneratedHistories(t *testing.T) {
 
 // An action or a feature that the farm always refuses would test nothing.
 func TestGeneratedFeaturesTakeEffect(t *testing.T) {
+	tier.Gate(t)
 	tookEffect := map[string]bool{}
 	for _, s := range subjects {
 		for _, a := range s.actions {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func submitted(t *testing.T, s *State, c Submit, want Code, text string) {
@@ -42,9 +44,8 @@ func TestSubmitLimits(t *testing.T) {
 
 // TestFullNamespaceAndQueue checks the limits of waiting tasks, and that other commands still
 // work when one is reached.
-//
-//farm:long
 func TestFullNamespaceAndQueue(t *testing.T) {
+	tier.Gate(t)
 	s := mustLoad(plainRecords{})
 	for i := range MaxNamespaceQueue {
 		s.Step(&Submit{ID: fmt.Sprint("t", i), Namespace: "n", Kind: Run})
@@ -244,9 +245,8 @@ func TestRetentionByBytes(t *testing.T) {
 }
 
 // A full queue refuses more tasks, and other queues and changes of namespaces still work.
-//
-//farm:long
 func TestFullQueueLeavesRoom(t *testing.T) {
+	tier.Gate(t)
 	s := mustLoad(plainRecords{})
 	s.Step(&RaiseLevel{Level: QueueLimits})
 	full := &TaskOptions{Queue: "full"}

@@ -8,6 +8,7 @@ import (
 	"weak"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
 
 // checkAccount compares the account of memory with a count from the beginning.
@@ -123,6 +124,7 @@ func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
 
 // A backlog fills the memory, and each of its tasks is the root of a tree.
 func TestTreesFinishInFullMemory(t *testing.T) {
+	tier.Gate(t)
 	const limit, fanOut, depth = 1_500_000, 3, 3
 	f := newSmallFarm(t, limit, 4)
 	roots, _ := f.fill()
@@ -189,6 +191,7 @@ func liveHeap() int {
 
 // TestAccountFollowsTheHeap compares the account with the memory that a state needs beside its records.
 func TestAccountFollowsTheHeap(t *testing.T) {
+	tier.Gate(t)
 	const count = 7500 // the maps have just grown
 	handler := func(o TaskOptions) *TaskOptions {
 		o.Needs, o.Backoff, o.BackoffMax = []string{"handler:shop.mail"}, 3600*second, 3600*second

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"farm/internal/dev/tier"
 )
 
 // hasPendingChanges reports whether later entries must continue a chore.
@@ -231,6 +233,7 @@ func changedRecords(before, after plainRecords) (n int) {
 
 // The level before portions does everything in one entry, and is the oracle for the fates.
 func TestOneEntryChangesOnePortion(t *testing.T) {
+	tier.Gate(t)
 	for name, e := range crowdEvents() {
 		t.Run(name, func(t *testing.T) {
 			want, _ := e.play(t, portions-1)

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/compiled"
+	"farm/internal/dev/tier"
 )
 
 // allowedImports are the packages with which all replicas compute the same.
@@ -30,9 +31,8 @@ const sortedMark = "// sorted below"
 const maximaMark = "// only maxima"
 
 // TestPurity checks that the package and those below it are pure functions of the log.
-//
-//farm:long
 func TestPurity(t *testing.T) {
+	tier.Gate(t)
 	dirs := []string{"."}
 	err := filepath.WalkDir("internal", func(path string, _ fs.DirEntry, err error) error {
 		if dir := filepath.Dir(path); isSource(path) && !slices.Contains(dirs, dir) {
@@ -51,9 +51,8 @@ func TestPurity(t *testing.T) {
 }
 
 // TestPurityFindsAll checks that TestPurity finds each forbidden construct.
-//
-//farm:long
 func TestPurityFindsAll(t *testing.T) {
+	tier.Gate(t)
 	got := strings.Join(parse(t, "testdata/impure", func(string) bool { return true }).impurities(t), "\n")
 	for _, want := range []string{
 		"impure.go:4:2: import of context", "impure.go:5:2: import of math/rand", "impure.go:6:2: import of time",

@@ -3,13 +3,14 @@ package scheduler
 import (
 	"fmt"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // TestKeysOfOneQueueLeaveRoom checks that the keys and unique keys of one queue block other queues
 // only below the level QueueLimits.
-//
-//farm:long
 func TestKeysOfOneQueueLeaveRoom(t *testing.T) {
+	tier.Gate(t)
 	s := mustLoad(plainRecords{})
 	for i := range MaxKeys {
 		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: &TaskOptions{Queue: "full", Key: fmt.Sprint(i)}})

@@ -16,6 +16,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
@@ -58,6 +59,7 @@ type month struct {
 // TestMonth runs a month of a small service on the state machine of a node. After each step it compares the finished tasks with
 // the model. A second replica never restarts, and must have the same state.
 func TestMonth(t *testing.T) {
+	tier.Gate(t)
 	if *realDays > 0 {
 		m := newMonth(t, 1, 1, 1)
 		m.run(int64(*realDays))

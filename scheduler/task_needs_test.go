@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // runTasks submits and completes n private tasks, one after the other, and returns the time that
@@ -20,9 +22,8 @@ func runTasks(s *State, n int) time.Duration {
 }
 
 // TestBlockedCostNothing checks that tasks which no worker can run do not slow down the others.
-//
-//farm:long
 func TestBlockedCostNothing(t *testing.T) {
+	tier.Gate(t)
 	const blocked, tasks = 100_000, 2_000
 	free, full := mustLoad(plainRecords{}), mustLoad(plainRecords{})
 	for _, s := range []*State{free, full} {

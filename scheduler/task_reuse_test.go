@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/internal/dev/tier"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
 )
@@ -138,6 +139,7 @@ func TestReuseOfARetry(t *testing.T) {
 // Jobs with equal inputs are open side by side, and tasks end at any time. No job gets two results from
 // one run. Level 4 has that fault, and keeps it.
 func TestARunServesOneInputOfAJob(t *testing.T) {
+	tier.Gate(t)
 	for level, wantRepeats := range map[uint64]bool{ReusedResults: true, separateRuns: false} {
 		var reused, repeated int
 		for seed := range uint64(20) {

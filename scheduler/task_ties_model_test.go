@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/wire"
 )
 
@@ -237,6 +238,7 @@ func (m *tieModel) repair() {
 }
 
 func TestTiesFollowTheModel(t *testing.T) {
+	tier.Gate(t)
 	seen := map[string]int{}
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

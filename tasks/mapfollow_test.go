@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/tasks/internal/fake"
 	"farm/tasks/internal/job/send"
 )
@@ -87,8 +88,8 @@ func TestMapStopsAtTheLimitOfUnreadResults(t *testing.T) {
 	})
 }
 
-//farm:long
 func TestMapStopsAtTheLimitOfUnreadTasks(t *testing.T) {
+	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		var job quickJob
 		stallAtFirstResult(t, job.start(t, 0), Map{Call: "f", Chunk: 1}, send.MaxUnread+10)

@@ -144,6 +144,7 @@ func statOf(pid int) string {
 
 // A child is replaced for the memory that it holds without a namespace, but not for its garbage.
 func TestChildMemory(t *testing.T) {
+	tier.NoRace(t, "its shadow memory would count")
 	l := start(t, func(c *Setup) { c.Slots, c.Limits.RecycleBytes = 1, 32<<20 })
 	l.onReport = settleReport
 	for died, verb := range []string{"use", "leak"} {

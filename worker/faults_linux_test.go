@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/work/kinds"
 )
 
@@ -43,6 +44,7 @@ func (l *leader) wantEnding(task string, ending api.Ending, cause string) *api.C
 }
 
 func TestWorkerIsUnfitOnlyForCommandsThatCannotStart(t *testing.T) {
+	tier.Gate(t)
 	m := startCommands(t, 0)
 	for name, content := range map[string]string{"script": "#!/no/shell\n", "foreign": "\x7fELF of another machine"} {
 		m.must(os.WriteFile(m.gates+"/"+name, []byte(content), 0o700))
@@ -72,6 +74,7 @@ func TestWorkerIsUnfitOnlyForCommandsThatCannotStart(t *testing.T) {
 }
 
 func TestCleanerSpoilsNoCommand(t *testing.T) {
+	tier.Gate(t)
 	m := startCommands(t, 0)
 	removeAll := func() error { return os.Rename(m.work, t.TempDir()+"/removed") } // at one stroke, because the worker reacts
 	removeFiles := func() error {
@@ -103,6 +106,7 @@ func TestCleanerSpoilsNoCommand(t *testing.T) {
 }
 
 func TestSIGHUPDisturbsAndAStopReturns(t *testing.T) {
+	tier.Gate(t)
 	m := startCommands(t, 0)
 	hangUp := func() {
 		for _, p := range handles(t) {

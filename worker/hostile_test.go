@@ -64,9 +64,8 @@ func TestHostileSource(t *testing.T) {
 
 // TestBombs checks that a cell which exhausts the resources of its process harms only
 // itself.
-//
-//farm:long
 func TestBombs(t *testing.T) {
+	tier.Nightly(t)
 	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}

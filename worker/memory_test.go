@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 // notebook runs cells in one namespace of a worker with real children and a small default memory.
@@ -69,6 +70,7 @@ func (n *notebook) wantLoads(want uint64) {
 
 // Each shape needs many times its stored size, and more than the cells that read it ask for.
 func TestNamespaceExplainsItsMemory(t *testing.T) {
+	tier.Gate(t)
 	for name, source := range map[string]string{
 		"map":      "x := map[int][80]string{}; for i := range 50_000 { x[i] = [80]string{} }",
 		"slices":   "x := make([][]int, 3_000_000)",
@@ -93,6 +95,7 @@ func TestNamespaceExplainsItsMemory(t *testing.T) {
 }
 
 func TestCellHasItsMemoryBesideTheVariablesOfEarlierCells(t *testing.T) {
+	tier.Gate(t)
 	const variables, work = 5, "len(bytes.Repeat([]byte{1}, 150<<20))"
 	n := startNotebook(t)
 	n.mustRun(0, `import "bytes"`)
@@ -111,6 +114,7 @@ func TestCellHasItsMemoryBesideTheVariablesOfEarlierCells(t *testing.T) {
 
 // The last release has added 256 MiB and three times the size of the namespace to the default limit.
 func TestCellKeepsTheMemoryOfTheRelease(t *testing.T) {
+	tier.Gate(t)
 	n := startNotebook(t)
 	n.mustRun(0, "x := make([]byte, 8<<20)")
 	n.mustRun(0, "len(x) + len(make([]byte, 400<<20))")
@@ -118,6 +122,7 @@ func TestCellKeepsTheMemoryOfTheRelease(t *testing.T) {
 
 // The child gets the small variables first, and then asks for the large one.
 func TestSmallVariablesKeepTheirSupplement(t *testing.T) {
+	tier.Gate(t)
 	n := startNotebook(t)
 	for i := range 4 {
 		var source strings.Builder
@@ -133,6 +138,7 @@ func TestSmallVariablesKeepTheirSupplement(t *testing.T) {
 
 // Loading and storing may use the whole offer, but the code around them may not.
 func TestCodeDoesNotGetTheSupplementForLoading(t *testing.T) {
+	tier.Gate(t)
 	const runaway = "len(x) + len(make([]byte, 1<<30))"
 	n := startNotebook(t)
 	n.mustRun(0, "x := make([]int, 10_000_000)")
@@ -144,6 +150,7 @@ func TestCodeDoesNotGetTheSupplementForLoading(t *testing.T) {
 }
 
 func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
+	tier.Gate(t)
 	n := startNotebook(t)
 	n.mustRun(0, "x := make([]int, 10_000_000)")
 	n.mustRun(0, "x = nil")
@@ -151,6 +158,7 @@ func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
 }
 
 func TestIdleNamespacesFitIntoTheOffer(t *testing.T) {
+	tier.Gate(t)
 	n := startNotebook(t)
 	n.w.agent.Lock()
 	n.w.cells.cfg.Memory = 200 * mib // the supplement of one namespace

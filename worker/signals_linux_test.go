@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/procfs"
 	"farm/internal/work/kinds"
@@ -26,8 +27,6 @@ type commandMachine struct {
 }
 
 // startCommands returns a worker with an endless drain. Workers for commands use the folder that all farms share.
-//
-//farm:long
 func startCommands(t *testing.T, slowSender time.Duration) commandMachine {
 	if err := sandbox.CheckCommands(); err != nil && os.Getenv("FARM_TEST_TOOLS") == "required" {
 		t.Fatal(err)
@@ -124,6 +123,7 @@ var reactions = map[string]string{
 }
 
 func TestSignalsToAllProcessesInAnyOrder(t *testing.T) {
+	tier.Nightly(t)
 	for seed := range seeds.Range(3, 6) {
 		s := []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP}[seed%3]
 		t.Run(fmt.Sprint(seed, " ", s), func(t *testing.T) {
@@ -155,6 +155,7 @@ func TestSignalsToAllProcessesInAnyOrder(t *testing.T) {
 
 // The worker keeps running after SIGHUP, so no drain ends a command that can have no result any more.
 func TestWorkerGoesOnAfterSIGHUP(t *testing.T) {
+	tier.Gate(t)
 	m := startCommands(t, 0)
 	m.run("deaf", `trap '' HUP; pause`, 0)
 	m.run("cancelled", `trap '' HUP; trap 'echo stopped >&2; read line <&3' TERM; pause & wait`, 0)
@@ -176,6 +177,7 @@ func TestWorkerGoesOnAfterSIGHUP(t *testing.T) {
 }
 
 func TestCommandsKeepTheirOwnEndings(t *testing.T) {
+	tier.Gate(t)
 	endings := []struct{ task, script, cause string }{
 		{"whole", `pause; echo whole`, ""},
 		{"exit", `pause; exit 3`, "exit code 3"},

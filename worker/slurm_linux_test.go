@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/command/batch"
+	"farm/internal/dev/tier"
 )
 
 // startWarned returns a worker whose allocation has --signal.
@@ -28,6 +29,7 @@ func sendCarrier(t *testing.T) {
 const saver = `trap 'echo saving >&2; read line <&3; echo saved >&2; exit 0' USR1; echo ready >&2; while :; do sleep 0.1; done`
 
 func TestWarningSignalSparesProcessesWithoutHandlers(t *testing.T) {
+	tier.Gate(t)
 	m := startWarned(t, syscall.SIGUSR1, false)
 	m.run("plain", `bash -c 'trap true EXIT; echo ready >&2; read line <&3'`, 0)
 	m.run("solver", "("+saver+"); echo copied >&2", 0)
@@ -43,6 +45,7 @@ func TestWarningSignalSparesProcessesWithoutHandlers(t *testing.T) {
 }
 
 func TestWarningSignalReachesTheScript(t *testing.T) {
+	tier.Gate(t)
 	m := startWarned(t, syscall.SIGUSR1, true)
 	m.run("without-trap", "pause", 0)
 	sendCarrier(t)
@@ -51,6 +54,7 @@ func TestWarningSignalReachesTheScript(t *testing.T) {
 
 // The signal kills the script. The solver then needs longer than the processes that a command has left usually get.
 func TestWarningSignalToAllProcessesLeavesTime(t *testing.T) {
+	tier.Gate(t)
 	m := startWarned(t, syscall.SIGUSR1, false)
 	m.run("solver", "("+strings.Replace(saver, "read line <&3", "sleep 6", 1)+"); :", 0)
 	for _, p := range handles(t) {
@@ -62,6 +66,7 @@ func TestWarningSignalToAllProcessesLeavesTime(t *testing.T) {
 
 // The script can save the state only after the end of its solver, which has no handler.
 func TestWarningSignalTermEndsCommandsAndWorker(t *testing.T) {
+	tier.Gate(t)
 	m := startWarned(t, syscall.SIGTERM, false)
 	m.run("solver", `trap 'echo saving >&2; read line <&3; exit 0' TERM; sh -c 'echo ready >&2; read line <&3'`, 0)
 	sendCarrier(t)

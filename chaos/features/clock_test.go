@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -14,6 +15,7 @@ import (
 // changes and all nodes restart. When the clocks are correct again, the calendar time must be
 // correct too. Delays must not change, and no schedule may submit two tasks for one time.
 func TestClocksRecover(t *testing.T) {
+	tier.Nightly(t)
 	f := startFarm(t)
 	delayed := f.submit(1, handlerTask("nothing", tasks.Task{Delay: 4 * time.Hour}))[0]
 	date := time.Now().Add(24 * time.Hour)

@@ -54,8 +54,6 @@ type feature struct {
 
 // TestFeaturesSurvive tests all features on one farm with three nodes, and kills the leader while
 // they are under way.
-//
-//farm:short
 func TestFeaturesSurvive(t *testing.T) {
 	f := startFarm(t)
 	features := slices.Concat(queueFeatures(), timeFeatures(), flowFeatures(), handlerFeatures(), dataFeatures(), jobFeatures())

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -27,6 +28,7 @@ type programFarm struct {
 
 // TestProgramsAndCommands uses them through the library, on one farm and with one build.
 func TestProgramsAndCommands(t *testing.T) {
+	tier.Gate(t)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	dir := t.TempDir()

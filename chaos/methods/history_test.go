@@ -11,6 +11,7 @@ import (
 
 	"farm/chaos/methods/model"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -33,6 +34,7 @@ type history struct {
 
 // TestHistories compares four namespaces on three workers with plain values, while nodes die and the code is edited.
 func TestHistories(t *testing.T) {
+	tier.Gate(t)
 	const steps = 240
 	random := rand.New(rand.NewPCG(seeds.Chosen(), 0))
 	var all []*history

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"farm/chaos/methods/model"
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
@@ -20,6 +21,7 @@ import (
 )
 
 func TestArgumentsAndResultsAreExact(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	view := shared.client.View(u.ns.Name(), u.ns.Name()+"b")
 	for _, length := range []int{1, 20_000, 400_000} {
@@ -40,6 +42,7 @@ func TestArgumentsAndResultsAreExact(t *testing.T) {
 }
 
 func TestProcessStaysWarm(t *testing.T) {
+	tier.Gate(t)
 	var users []*user
 	for range 8 { // more than the processes that wait for other tasks
 		users = append(users, newUser(t))
@@ -71,6 +74,7 @@ func TestProcessStaysWarm(t *testing.T) {
 
 // After a removal the worker loads the namespace again, and then lacks the bytes that the warm process patches.
 func TestWarmProcessPatchesAReloadedField(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	task := u.task("Buffer.Bump")
 	task.Labels = map[string]string{"node": "a"}
@@ -84,6 +88,7 @@ func TestWarmProcessPatchesAReloadedField(t *testing.T) {
 }
 
 func TestFilesAndForeignTypes(t *testing.T) {
+	tier.Gate(t)
 	for _, engine := range []string{"vm", "yaegi"} {
 		u := newUser(t)
 		u.run(tasks.Task{Namespace: u.ns.Name(), Source: "other := 1", Engine: engine})
@@ -108,6 +113,7 @@ func TestFilesAndForeignTypes(t *testing.T) {
 }
 
 func TestFieldsAdoptVariables(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	u.cell("", "Rate, Points := 2, [][]int{{1, 2}, {3, 4, 5}}")
 	task := tasks.Task{Namespace: u.ns.Name(), Program: u.program, Call: "Tool.Scale", Inputs: []json.RawMessage{[]byte("[1,0]")}}
@@ -128,6 +134,7 @@ func TestFieldsAdoptVariables(t *testing.T) {
 }
 
 func TestEditedCode(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	u.call("1", "Grown.Step")
 	u.call("", "Retyped.Step")
@@ -153,6 +160,7 @@ func TestEditedCode(t *testing.T) {
 
 // Two versions of a program take turns, as in a rolling deploy.
 func TestVersionsSideBySide(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	u.call(`[1,5,"a"]`, "Ledger.Add", 5)
 	u.program = shared.second
@@ -168,6 +176,7 @@ func TestVersionsSideBySide(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	u.cell("", "func Kept() {}")
 	for want, task := range map[string]tasks.Task{
@@ -190,6 +199,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestPointersToPackageLevelDataAreRefused(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	u.call("", "Keeper.Hold", "ordinary")
 	u.fails("package-level variable errEmpty", u.task("Keeper.Hold", "wrapped"))
@@ -199,6 +209,7 @@ func TestPointersToPackageLevelDataAreRefused(t *testing.T) {
 }
 
 func TestJSONInputFitsOrFails(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	total := func(input string) tasks.Task {
 		return tasks.Task{Namespace: u.ns.Name(), Program: u.program, Call: "Keeper.Total", Inputs: []json.RawMessage{[]byte(input)}}
@@ -210,6 +221,7 @@ func TestJSONInputFitsOrFails(t *testing.T) {
 }
 
 func TestMessages(t *testing.T) {
+	tier.Gate(t)
 	from, to := newUser(t), newUser(t)
 	to.cell("", "var Got []int; func note(list []float64) { Got = append(Got, -len(list)) }")
 	from.call("", "Post.Send", to.ns.Name(), "Post.Take", 1, 400_000, 3)
@@ -220,6 +232,7 @@ func TestMessages(t *testing.T) {
 }
 
 func TestRights(t *testing.T) {
+	tier.Gate(t)
 	u, other := newUser(t), newUser(t)
 	as := func(allow ...string) *tasks.Client {
 		token, _, err := shared.client.CreateToken(t.Context(), tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{u.ns.Name()}, Allow: allow})
@@ -247,6 +260,7 @@ func TestRights(t *testing.T) {
 }
 
 func TestInvalidChangesAreRefused(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	u.cell("", "Own, other := 1, 2")
 	forge := func(c protocol.Change) tasks.Task {

@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/work/slow"
 	"farm/tasks"
 )
 
 // The labels force the namespace to another worker for each call, as if its holder were always busy.
 func TestMovingNamespaceGetsOneWarning(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	var notices []string
 	for i := range 2*slow.Repeats + 2 {
@@ -35,6 +37,7 @@ func TestMovingNamespaceGetsOneWarning(t *testing.T) {
 }
 
 func TestWarmMethodHasNoSlowStep(t *testing.T) {
+	tier.Gate(t)
 	u := newUser(t)
 	task := u.task("Buffer.Bump")
 	task.Labels = map[string]string{"node": "a"}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/internal/dev/testcells"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	ns "farm/namespace"
 	"farm/namespace/live"
@@ -93,6 +94,7 @@ func (f *faultTest) killChildProcess(id string) {
 // of their namespace, and that other cells return the same results as without farm. The flag
 // -fail-runs sets the number of namespaces.
 func TestFailuresChangeNothing(t *testing.T) {
+	tier.Nightly(t)
 	c, cl := start(t)
 	f := &faultTest{t: t, ctx: limited(t, 10*time.Minute), cluster: c, client: cl}
 	cells, changes := testcells.Cells(5, 40), testcells.Changes(6, 40)
@@ -161,6 +163,7 @@ func (f *faultTest) fail(space *tasks.Namespace, x fault, src string) {
 // TestLostWorkerChangesNothing kills a node while it runs a cell. The cell must run again
 // elsewhere, start from the old version of the namespace, and take effect once.
 func TestLostWorkerChangesNothing(t *testing.T) {
+	tier.Gate(t)
 	c, cl := start(t)
 	f := &faultTest{t: t, ctx: limited(t, 2*time.Minute), cluster: c, client: cl}
 	space := cl.Namespace("lost")

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -100,6 +101,7 @@ func (w *connections) awaitChunk(ctx context.Context, hash []byte) {
 // 20 MB is uploaded or after its last chunk has arrived. The task must take effect once, its
 // value must be the same as without a kill, and the replicas must agree.
 func TestKillWithLargeValue(t *testing.T) {
+	tier.Nightly(t)
 	c, cl := start(t)
 	ctx := limited(t, 4*time.Minute)
 	w := connect(t, c)
@@ -172,6 +174,7 @@ func TestKillWithLargeValue(t *testing.T) {
 // TestKillWhileSending kills the leader while a client sends a value of 16 MB. The client
 // must continue the upload, and the stored value must be the same.
 func TestKillWhileSending(t *testing.T) {
+	tier.Nightly(t)
 	c, cl := start(t)
 	ctx := limited(t, 3*time.Minute)
 	ns := cl.Namespace("a")

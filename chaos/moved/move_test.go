@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/dev/testcells"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	ns "farm/namespace"
 	"farm/namespace/live"
@@ -40,6 +41,7 @@ var (
 // killed. All results, items and variables must be equal, and pointers that shared a value
 // must still share it.
 func TestMovedNamespace(t *testing.T) {
+	tier.Nightly(t)
 	for _, engine := range ns.Engines() {
 		t.Run(engine, func(t *testing.T) { movedNamespace(t, engine) })
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -28,6 +29,7 @@ func Grow(depth int) {
 // TestTasksSubmitTasks checks on real nodes that the submissions of a task take effect
 // exactly if the task succeeds, also when the leader is killed.
 func TestTasksSubmitTasks(t *testing.T) {
+	tier.Gate(t)
 	c, cl := start(t)
 	ctx := limited(t, 3*time.Minute)
 	run := func(task tasks.Task) *tasks.Info {

@@ -19,6 +19,7 @@ import (
 
 	"farm/chaos"
 	"farm/internal/dev/mutate"
+	"farm/internal/dev/tier"
 )
 
 // root is the folder of the checkout.
@@ -73,6 +74,7 @@ func (s simulation) transcript() string { return path.Join("chaos/sim/testdata",
 
 // TestMutationsApply checks that each mutation fits the source, and causes no type error.
 func TestMutationsApply(t *testing.T) {
+	tier.Gate(t)
 	_, faults := combine(t)
 	t.Chdir(root)
 	checkTypes(t, faults.Files())

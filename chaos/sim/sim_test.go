@@ -10,6 +10,7 @@ import (
 
 	"farm/chaos/sim"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
 
 // search checks that no promise is broken. It runs a fixed number of histories, and each value of
@@ -37,7 +38,7 @@ func TestSearch(t *testing.T) {
 		laterLeaders := s.Leaders - f.Histories
 		common := min(laterLeaders, s.Faults, s.Crashes, s.Refused, s.Losses, s.Spawned, s.Snoozed, s.Retried, s.Resized,
 			s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken)
-		if testing.Short() {
+		if !tier.IsNightly {
 			return common
 		}
 		return min(common, s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Rested,
@@ -48,7 +49,7 @@ func TestSearch(t *testing.T) {
 // TestSearchObjects is like TestSearch for farms that serve objects.
 func TestSearchObjects(t *testing.T) {
 	search(t, sim.Search{Objects: true, Limit: seeds.Count(3, 30)}, func(f *sim.Found) int {
-		if testing.Short() {
+		if !tier.IsNightly {
 			return f.Histories
 		}
 		return min(f.Stats.RarestOfObjects(), f.Stats.Retried, f.Stats.Crashes)
@@ -58,7 +59,7 @@ func TestSearchObjects(t *testing.T) {
 // TestSearchSteps is like TestSearch for farms that run steps and loops.
 func TestSearchSteps(t *testing.T) {
 	search(t, sim.Search{Steps: true, Limit: seeds.Count(3, 20)}, func(f *sim.Found) int {
-		if testing.Short() {
+		if !tier.IsNightly {
 			return f.Histories
 		}
 		return min(f.Stats.RarestOfSteps(), f.Stats.Retried, f.Stats.Crashes)

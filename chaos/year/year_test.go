@@ -50,6 +50,7 @@ var (
 // The first has the worst trouble, which fills the buffers of the nodes, so that later growth is a leak. After it no
 // node restarts, because that would hide a leak.
 func TestYear(t *testing.T) {
+	tier.Gate(t)
 	r := startRun(t)
 	r.liveTenth(r.liveWorstTrouble)
 	time.Sleep(r.size.pause)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 // The short names of verbs work, and the help does not show them.
@@ -45,6 +46,7 @@ func TestShortNamesOfVerbs(t *testing.T) {
 
 // The engine vm is called ssa in the API. Earlier versions used this name also for --engine.
 func TestNamesOfEngines(t *testing.T) {
+	tier.Nightly(t)
 	for name, want := range map[string]string{"vm": "ssa", "ssa": "ssa", "yaegi": "yaegi"} {
 		f := newFakeFarm(t)
 		farmCommand(t.Context(), t, f, "", "submit", "--engine", name, "-c", "1 // value 1").check(t, 0, "1\n", "")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/internal/run/sandbox"
 	"farm/localfarm"
 )
@@ -27,6 +28,7 @@ func needSandbox(t *testing.T) {
 }
 
 func TestMistakesInWhatAWorkerAllows(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	u, dir := newUser(t), t.TempDir()
@@ -53,6 +55,7 @@ func TestMistakesInWhatAWorkerAllows(t *testing.T) {
 
 // The test follows the part about commands in docs/security.md.
 func TestCommandsCannotReachTheFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	dir, config, work := t.TempDir(), t.TempDir(), t.TempDir()

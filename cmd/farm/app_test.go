@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"
@@ -43,6 +44,7 @@ func golden(t *testing.T, name, got string) {
 
 // Wrong usage ends with an explanation, before the command connects or prints data.
 func TestWrongUsage(t *testing.T) {
+	tier.Nightly(t)
 	for line, want := range map[string]string{
 		"sumbit x.go":                                `no verb "sumbit"; did you mean "submit"?`,
 		"task shwo x":                                `task has no verb "shwo"; did you mean "show"?`,
@@ -156,6 +158,7 @@ func TestWrongUsage(t *testing.T) {
 }
 
 func TestArgumentsThatLookLikeFlags(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	for _, args := range [][]string{{"set", "a", "x", "-5"}, {"set", "--", "a", "x", "-5"}, {"exec", "--", "a", "-x"}} {
 		if r := farmCommand(t.Context(), t, f, "", args...); r.code == exitUsage {
@@ -174,6 +177,7 @@ func TestArgumentsThatLookLikeFlags(t *testing.T) {
 }
 
 func TestExitCodes(t *testing.T) {
+	tier.Nightly(t)
 	interrupted, cancel := context.WithCancelCause(t.Context())
 	cancel(cmdline.ErrInterrupted)
 	for _, c := range []struct {

@@ -4,9 +4,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestBackupOfALocalFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	from, to := t.TempDir(), t.TempDir()
 	startFarm(t, from)
@@ -42,6 +45,7 @@ func TestBackupOfALocalFarm(t *testing.T) {
 }
 
 func TestBackupUsage(t *testing.T) {
+	tier.Nightly(t)
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]string{
 		"backup --key= f":                 "contains no key",

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -67,6 +68,7 @@ var fateKinds = map[string]string{"error": "call", "panic": "call", "exit": "cal
 
 // Each input has the outcome that it would have alone, whatever the size of the batches.
 func TestBatchingChangesNoOutcome(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	c, err := tasks.Dial(t.Context(), startFarm(t, t.TempDir(), "--slots", "4").Addrs()...)
 	if err != nil {

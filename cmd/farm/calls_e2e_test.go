@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/internal/dev/till"
 	"farm/localfarm"
 	"farm/tasks"
@@ -88,6 +89,7 @@ func (s tillShop) wantSerial(namespace string, want int64) {
 }
 
 func TestCallsOfDeployedMethods(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	s := tillShop{T: t, dir: t.TempDir()}
 	s.nodes = startFarm(t, s.dir)

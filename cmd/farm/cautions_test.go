@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestRetryWithoutCautions(t *testing.T) {
+	tier.Nightly(t)
 	run := commandsWithHandlers(t)
 	run("submit --id seen --handler fail").has(t, exitFailed)
 	run("submit --id plain --detach --handler fail").has(t, 0)
@@ -33,6 +36,7 @@ func TestRetryWithoutCautions(t *testing.T) {
 }
 
 func TestCautionsTellWhatHasHappened(t *testing.T) {
+	tier.Nightly(t)
 	run := commandsWithHandlers(t)
 	wantShown := func(id string, lines ...string) {
 		t.Helper()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -117,6 +118,7 @@ func (f checkpointFarm) restart(nodes ...int) {
 }
 
 func TestCheckpointsSurviveKills(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := startCheckpointFarm(t, t.TempDir())
 	for _, engine := range []string{"vm", "yaegi"} { // first its node dies, then all nodes
@@ -176,6 +178,7 @@ func Step(input int) (int, error) {
 }`
 
 func TestCheckpointsOfCells(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := startCheckpointFarm(t, t.TempDir())
 	t.Run("changed namespaces", func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 )
 
 const programWithParts = `package parts
@@ -34,6 +35,7 @@ func Write(n int) error {
 
 // A worker machine gets only the chunks of its tasks, so these must include those of their checkpoints.
 func TestFilesOfACheckpointOutliveTheirWorker(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	farm := startFarm(t, t.TempDir())

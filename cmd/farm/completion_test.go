@@ -14,10 +14,12 @@ import (
 	"farm/cmd/farm/internal/completion"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
 func TestCommandLineCompletions(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.vars["alpha"], f.vars["alpine"], f.vars["beta"] = map[string]string{"x": "1"}, map[string]string{}, map[string]string{}
 	f.tasks["t1"] = &api.Task{Id: "t1", State: "running", Namespace: "beta"}
@@ -120,6 +122,7 @@ func TestCompletionScripts(t *testing.T) {
 
 // Bash splits a word at ':' and '@', and replaces only its end.
 func TestBashCompletesIDsWithMarks(t *testing.T) {
+	tier.Nightly(t)
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip("needs bash")
 	}

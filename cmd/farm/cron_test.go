@@ -8,11 +8,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 // TestCronAddTakesOptions checks that "farm cron add" and "farm submit" create the same
 // task from the same flags.
 func TestCronAddTakesOptions(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	options := []string{"--queue", "q", "--key", "k", "--label", "gpu=1", "--unique", "u", "--unique-while", "1h", "--priority", "3", "--retries", "2", "--backoff", "2s",
 		"--backoff-max", "3s", "--timeout", "4s", "--delay", "5s", "--keep", "6h", "--deadline", "7h"}
@@ -44,6 +46,7 @@ func TestCronAddTakesOptions(t *testing.T) {
 
 // TestCron checks the verbs of "farm cron" and their requests to the farm.
 func TestCron(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(args ...string) commandResult {
 		return farmCommand(t.Context(), t, f, "", append([]string{"cron"}, args...)...)

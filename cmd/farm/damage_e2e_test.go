@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -23,6 +24,7 @@ func singleNode(t *testing.T, args ...string) (u user, addr string, node *runnin
 }
 
 func TestCommandsReplaceOnlyTheirOwnKindOfFile(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u, _, _ := singleNode(t)
 	u.want(0, "", "exec", "a", "n := 1")
@@ -56,6 +58,7 @@ func TestCommandsReplaceOnlyTheirOwnKindOfFile(t *testing.T) {
 }
 
 func TestRootKeepsTheOwnerOfAFolder(t *testing.T) {
+	tier.Nightly(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -104,6 +107,7 @@ func TestRootKeepsTheOwnerOfAFolder(t *testing.T) {
 }
 
 func TestLocalFarmKeepsForeignFiles(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u := newUser(t)
 	for _, name := range []string{".gitignore", "cluster.json"} {
@@ -122,6 +126,7 @@ func TestLocalFarmKeepsForeignFiles(t *testing.T) {
 }
 
 func TestTypedCells(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u, addr, _ := singleNode(t)
 	u.want(0, "", "exec", "a", `import "gonum.org/v1/gonum/mat"; type point struct{ x, y int }; p := point{1, 2}; m := mat.NewDense(1, 2, []float64{3, 4})`)

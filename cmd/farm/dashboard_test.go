@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -60,6 +61,7 @@ func checkLink(t *testing.T, link string) {
 }
 
 func TestDashboardLinks(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	if r := runProcess(t, dir, "", "dashboard"); r.code != exitUnreachable {

@@ -3,11 +3,13 @@ package main
 import (
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks/taskstest"
 )
 
 // Commands that leave a delayed or cancelled task as it is say so.
 func TestUnchangedTaskIsNamed(t *testing.T) {
+	tier.Nightly(t)
 	f := &fakeFarm{addr: taskstest.New(t).Addr()}
 	run := func(args ...string) commandResult { return farmCommand(t.Context(), t, f, "", args...) }
 	submit := []string{"submit", "--detach", "--json", "--id", "later", "--delay", "1h", "--handler", "h"}

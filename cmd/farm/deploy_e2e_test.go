@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -74,6 +75,7 @@ func (f deployFolder) edit(pairs ...string) {
 }
 
 func TestDeploymentsOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	f := deployFolder{t, t.TempDir()}
 	nodes := startFarm(t, f.dir)
@@ -168,6 +170,7 @@ func (f deployFolder) checkDeployersAtOnce(addrs []string) {
 }
 
 func TestDeployUsage(t *testing.T) {
+	tier.Nightly(t)
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]string{
 		"deploy .":                     "--ns must name",

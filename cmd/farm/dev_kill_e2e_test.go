@@ -9,10 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // An HTTP client with one address and no retries counts correctly while nodes die.
 func TestDevKillsNodes(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for _, wrong := range []string{"0s", "999ms", "61m", "5s -n 1", "5s -n 2"} {

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks/taskstest"
 )
 
@@ -22,6 +23,7 @@ func TestEachFlagForHoursTakesDays(t *testing.T) {
 }
 
 func TestDaysReachTheFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Setenv(timeoutEnv, "1d")
 	f := &fakeFarm{addr: taskstest.New(t).Addr()}
 	run := func(args ...string) commandResult { return farmCommand(t.Context(), t, f, "", args...) }

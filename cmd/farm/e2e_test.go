@@ -17,14 +17,13 @@ import (
 
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
 // These tests run farm as users do: as processes, with real nodes and disks.
 
 // farmProcess returns a farm command that runs as a process in dir.
-//
-//farm:long
 func farmProcess(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
 	cmd.Dir = dir
@@ -62,6 +61,7 @@ func startFarm(t *testing.T, dir string, args ...string) *localfarm.Cluster {
 }
 
 func TestCommandsOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
@@ -120,6 +120,7 @@ func TestCommandsOnARealFarm(t *testing.T) {
 
 // This test forks, restores, exports and imports namespaces.
 func TestWholeNamespacesOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
@@ -175,6 +176,7 @@ func TestWholeNamespacesOnARealFarm(t *testing.T) {
 }
 
 func TestInterruptedMapCancelsItsJob(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
@@ -218,6 +220,7 @@ func await(t *testing.T, what string, ok func() bool) {
 // Without an address and a running farm, a command starts a local farm and stops it at the
 // end. The next command finds the same data.
 func TestLocalFarmOfOneCommand(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	r := runProcess(t, dir, "", "exec", "a", "n := 41")
@@ -251,6 +254,7 @@ func TestLocalFarmOfOneCommand(t *testing.T) {
 
 // The local farms of two folders can have the same ports. One of them runs on other ports meanwhile.
 func TestLocalFarmWithTakenPorts(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir, other := t.TempDir(), t.TempDir()
 	addrs := portstest.Unclaimed(t, 6)
@@ -292,6 +296,7 @@ func TestLocalFarmWithTakenPorts(t *testing.T) {
 
 // "farm dev" restarts a node that was killed, and ends on SIGTERM without an error.
 func TestDev(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	cmd := farmProcess(t.Context(), dir, "dev", "-n", "1")
@@ -330,6 +335,7 @@ func TestDev(t *testing.T) {
 }
 
 func TestUnreachableNode(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	r := runProcess(t, t.TempDir(), "", "status", "--addr", "127.0.0.1:1")
 	if r.code != exitUnreachable || !strings.Contains(r.err, "127.0.0.1:1") {

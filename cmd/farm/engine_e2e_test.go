@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -40,6 +41,7 @@ func Add(n int) { total += n }
 `
 
 func TestEngineSetting(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	plain, _ := startSecuredNode(t)
 	yaegi := plain.withEnv("FARM_ENGINE=yaegi")
@@ -121,6 +123,7 @@ func checkEngineOfRepeatedWork(plain, yaegi user) {
 }
 
 func TestWrongSettingsStartNoFarm(t *testing.T) {
+	tier.Nightly(t)
 	for _, variable := range []string{"FARM_ENGINE", "FARM_LOG_STORE"} {
 		u := newUser(t, variable+"=other")
 		u.want(exitUsage, variable+`="other" is unknown`, "submit", "-c", "1")
@@ -132,6 +135,7 @@ func TestWrongSettingsStartNoFarm(t *testing.T) {
 }
 
 func TestLocalFarmKeepsItsLogStore(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u := newUser(t)
 	u.want(0, "", "set", "a", "n", "7")
@@ -142,6 +146,7 @@ func TestLocalFarmKeepsItsLogStore(t *testing.T) {
 
 // A Go value with a declared type gives its namespace code, and with it an engine.
 func TestConnectFollowsEngineSetting(t *testing.T) {
+	tier.Nightly(t)
 	type Point struct{ X int }
 	needSandbox(t)
 	admin, addr := startSecuredNode(t, "--allow", "programs")

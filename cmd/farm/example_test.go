@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/manual"
+	"farm/internal/dev/tier"
 )
 
 func TestExampleWritesTheFilesThatItNeeds(t *testing.T) {
+	tier.Nightly(t)
 	fileName := regexp.MustCompile(`\w+\.(go|jsonl|csv|awk|sh)\b|\./bank`)
 	list := farmCommand(t.Context(), t, nil, "", "example").out
 	for _, name := range manual.ExampleNames() {
@@ -30,6 +32,7 @@ func TestExampleWritesTheFilesThatItNeeds(t *testing.T) {
 }
 
 func TestExampleReplacesNothing(t *testing.T) {
+	tier.Nightly(t)
 	t.Chdir(t.TempDir())
 	os.WriteFile("wordcount.go", []byte("mine"), 0o600)
 	for name, code := range map[string]int{"wordcount": exitRefused, "../pi": exitUsage} {

@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/manual"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 )
 
@@ -59,6 +60,7 @@ func shellWords(t *testing.T, line string) []string {
 // Every verb must have examples. The test runs them with a fake farm, or only parses them
 // if a verb needs more than this.
 func TestExamplesOfVerbs(t *testing.T) {
+	tier.Gate(t)
 	verbs := verbsByPath(allCommands(), "")
 	examples := manual.Examples()
 	for _, e := range examples[""] { // those of farm itself

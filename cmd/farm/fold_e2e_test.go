@@ -7,10 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // A fold whose variables another map has used gives an error instead of a wrong total.
 func TestFoldsInOneNamespace(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
@@ -72,6 +75,7 @@ func TestFoldsInOneNamespace(t *testing.T) {
 
 // Each message about a limit or an order names a remedy, and that remedy works.
 func TestRemediesOfJobs(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
@@ -152,6 +156,7 @@ func interruptFold(t *testing.T, dir, id string) {
 
 // The argument of "farm set" fills the same fields as a file with the same JSON.
 func TestSetArgumentWithAnyKey(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
@@ -164,6 +169,7 @@ func TestSetArgumentWithAnyKey(t *testing.T) {
 
 // A fold that fails for one result takes all others in their order, also if the results are stored in chunks.
 func TestFoldFailsForOneResult(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // readingVerbs must contain only existing verbs.
@@ -23,6 +25,7 @@ func TestReadingVerbs(t *testing.T) {
 }
 
 func TestReadingVerbsCreateNoFarm(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	for _, args := range [][]string{{"get", "c0", "a"}, {"status"}, {"ns", "list"}, {"task", "show", "x"}} {
 		r := runProcess(t, dir, "", args...)

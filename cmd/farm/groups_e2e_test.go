@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 )
 
 // groupUse is a command line with a group of namespaces, and its outcome.
@@ -92,6 +93,7 @@ func startSecuredNode(t *testing.T, flags ...string) (admin user, addr string) {
 }
 
 func TestVerbsTakeGroups(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	admin, addr := startSecuredNode(t)
 	os.WriteFile(filepath.Join(admin.dir, "list.json"), []byte("[1,2,3]"), 0o600)
@@ -125,6 +127,7 @@ func TestVerbsTakeGroups(t *testing.T) {
 }
 
 func TestGatherWarnsOfDroppedFields(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	admin, _ := startSecuredNode(t)
 	admin.want(0, "", "exec", "c{0..1}", "ps := []struct{ X, mass float64 }{{1, 2.5}}")
@@ -134,6 +137,7 @@ func TestGatherWarnsOfDroppedFields(t *testing.T) {
 }
 
 func TestRemedyForFractionsWorks(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	admin, _ := startSecuredNode(t)
 	for _, c := range []struct{ key, whole, fraction, remedy string }{

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -15,6 +16,7 @@ func readSecret(project string) string {
 }
 
 func TestJobsKeepOutOfFarms(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	dir := t.TempDir()

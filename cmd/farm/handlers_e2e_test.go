@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 	"farm/tasks/taskstest/conform"
@@ -96,6 +97,7 @@ func (w *userWorker) signal(t *testing.T, sig syscall.Signal) {
 // Real nodes must pass the same tests for handlers as the in-memory farm of taskstest.
 // Some of them measure time, so they do not run in parallel with other farms.
 func TestHandlersOnRealNodes(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	c := startFarm(t, dir)
 	conform.Run(t, c.Addrs()...)

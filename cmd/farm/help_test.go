@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/manual"
+	"farm/internal/dev/tier"
 )
 
 const (
@@ -37,6 +38,7 @@ func helpText(t *testing.T, width int, line string) string {
 
 // TestHelp shows the layout of each kind of page. TestReference has the texts of all commands.
 func TestHelp(t *testing.T) {
+	tier.Nightly(t)
 	for _, name := range []string{"farm", "farm map", "farm run", "farm job", "farm worker"} {
 		file := filepath.Join("help", strings.ReplaceAll(name, " ", "-"))
 		golden(t, file+".txt", helpText(t, 0, name+" --help"))
@@ -50,6 +52,7 @@ func TestHelp(t *testing.T) {
 }
 
 func TestHelpBeginsWithSentenceAndExamples(t *testing.T) {
+	tier.Nightly(t)
 	for _, p := range visiblePages() {
 		opening := regexp.MustCompile(`^[A-Z][^.\n]+\.\n\nEXAMPLES\n(  #.*\n)?  [^#\n]*` + p.Name())
 		for _, flag := range []string{" -h", " --help"} {
@@ -61,6 +64,7 @@ func TestHelpBeginsWithSentenceAndExamples(t *testing.T) {
 }
 
 func TestHelpFitsTheTerminal(t *testing.T) {
+	tier.Nightly(t)
 	for _, p := range visiblePages() {
 		for width, most := range map[int]int{0: 80, 56: 56, 250: 100} {
 			text := helpText(t, width, p.Name()+" -h") + helpText(t, width, p.Name()+" --help")
@@ -78,6 +82,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 
 // A user can paste examples that a narrow terminal has wrapped.
 func TestHelpWrapsExamplesForTheShell(t *testing.T) {
+	tier.Nightly(t)
 	var wrapped, plain strings.Builder
 	for path, examples := range manual.Examples() {
 		if path == "completion" || path == "manual" { // their output does not reach the test
@@ -104,6 +109,7 @@ func TestHelpWrapsExamplesForTheShell(t *testing.T) {
 }
 
 func TestHelpHasEachFlagAndVerbOnce(t *testing.T) {
+	tier.Nightly(t)
 	for _, p := range visiblePages() {
 		text := helpText(t, 0, p.Name()+" --help")
 		for _, f := range p.Command.Flags {
@@ -125,6 +131,7 @@ func TestHelpHasEachFlagAndVerbOnce(t *testing.T) {
 }
 
 func TestHelpGroupsTheFlagsOfLargeCommands(t *testing.T) {
+	tier.Nightly(t)
 	for _, p := range visiblePages() {
 		if len(p.Command.VisibleFlags()) <= maxUngrouped {
 			continue
@@ -166,6 +173,7 @@ func TestHelpOfConfusableFlags(t *testing.T) {
 }
 
 func TestHelpHasSeveralSpellings(t *testing.T) {
+	tier.Nightly(t)
 	for line, same := range map[string]string{
 		"": "-h", "help": "--help", "help help": "--help", "job": "job --help", "job wait -h": "job wait --help", "job help": "job --help",
 		"help map": "map --help", "map -help": "map --help", "-h map": "map -h", "map --call F -h": "map -h",
@@ -183,6 +191,7 @@ func TestHelpHasSeveralSpellings(t *testing.T) {
 }
 
 func TestHelpLeavesTheFlagsOfACommand(t *testing.T) {
+	tier.Nightly(t)
 	r := farmCommand(t.Context(), t, nil, "a\n", "run", "--preview", "--", "df", "-h", "--help", "{}")
 	r.check(t, exitDone, "df -h --help a\n", "farm: standard input: lines of text\n")
 }

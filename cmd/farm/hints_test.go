@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
 
 func TestSubmitExplainsBareDeclarations(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	for source, want := range map[string]bool{
 		"func F() {}":                               true,
@@ -47,6 +49,7 @@ func commandsWithHandlers(t *testing.T) func(line string) commandResult {
 }
 
 func TestRetryOfAnUnconfirmedTaskWarns(t *testing.T) {
+	tier.Nightly(t)
 	run := commandsWithHandlers(t)
 	run("submit --id heard --handler fail").has(t, exitFailed)
 	run("task retry heard").has(t, 0, "its client may have seen the failure")
@@ -56,6 +59,7 @@ func TestRetryOfAnUnconfirmedTaskWarns(t *testing.T) {
 }
 
 func TestAdviceForManyDependenciesWorks(t *testing.T) {
+	tier.Nightly(t)
 	run := commandsWithHandlers(t)
 	submit := func(flags string) string {
 		return strings.TrimSpace(run("submit --detach --handler pass " + flags).out)

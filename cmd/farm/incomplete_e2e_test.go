@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -44,6 +45,7 @@ func numberLines(n int) string {
 
 // A job that lacks the end of its input says so everywhere, and its advice completes the job.
 func TestIncompleteJob(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := dialNewFarm(t, dir)

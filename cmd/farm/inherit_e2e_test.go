@@ -5,10 +5,12 @@ import (
 	"syscall"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
 func TestCommandsInheritTheSurroundingsOfDev(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	u := newUser(t)

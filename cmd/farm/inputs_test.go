@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // enterFolder creates files in a new folder and makes it the current one.
@@ -46,6 +48,7 @@ func gzipped(t *testing.T, text string) string {
 
 // The fake farm returns each input in a list.
 func TestMapReadsDataFiles(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	enterFolder(t, map[string]string{
 		"any.go":       "func F(v any) any { return v }",
@@ -96,6 +99,7 @@ func TestMapReadsDataFiles(t *testing.T) {
 }
 
 func TestPatternsSkipFoldersAndHiddenFiles(t *testing.T) {
+	tier.Nightly(t)
 	enterFolder(t, map[string]string{"d/a": "1", "d/.b": "2", "d/sub/c": "3", "[x]/e": "4"})
 	for pattern, want := range map[string]string{"d/*": "1\n", "d/**": "1\n3\n", "d/{sub/c,.b}": "3\n2\n", `\[x]/*`: "4\n"} {
 		r := farmCommand(t.Context(), t, nil, "", "map", "--preview", "--in", pattern)
@@ -109,6 +113,7 @@ func TestPatternsSkipFoldersAndHiddenFiles(t *testing.T) {
 }
 
 func TestPreview(t *testing.T) {
+	tier.Nightly(t)
 	enterFolder(t, map[string]string{
 		"row.go": "func F(r struct{ ID int }) any { return r }",
 		"a.csv":  "Report 2024;\n\nid;price\n" + strings.Repeat("007;1.234,5\n", 20),
@@ -126,6 +131,7 @@ func TestPreview(t *testing.T) {
 }
 
 func TestSetReadsFiles(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	enterFolder(t, map[string]string{"a.csv": "id\n1\n", "b.json": "[1,\n 2]\n", "c.jsonl": "1\n", "d.txt": "words\n", "d": "words\n", "n.txt": "1\n2\n", "v.txt": "{}"})
 	run := func(stdin string, args ...string) commandResult {
@@ -160,6 +166,7 @@ func TestSetReadsFiles(t *testing.T) {
 
 // The output replaces its file only when it is complete, so it can replace the input.
 func TestOutputFiles(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	enterFolder(t, map[string]string{"f.go": "func F(v any) any { return v }", "data.jsonl": "1\n2\n", "bad.jsonl": "// fail\n"})
 	run := func(stdin string, args ...string) commandResult {
@@ -197,6 +204,7 @@ func TestOutputFiles(t *testing.T) {
 
 // Commas in text stay as typed. Lists of IDs and labels can be separated by commas.
 func TestCommasInFlags(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	enterFolder(t, map[string]string{"a,b.csv": "1", "c.csv": "2", "d.csv": "3", "day=1/e.csv": "4", "x y.csv": "5"})
 	farmCommand(t.Context(), t, f, "", "submit", "--id", "t", "--arg", "a=x,b=y", "--arg", "sp= z ", "--file", "a,b.csv", "--file", "c.csv,d.csv", "--file", "day=1/e.csv", "--file", "n=x y.csv",

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -52,6 +53,7 @@ func onlyJob(t *testing.T, dir string) (j view.JobJSON) {
 // TestRetryOfAJob checks that failed inputs do not affect the others, and that a retry runs
 // and folds each failed input once, although the leader was killed.
 func TestRetryOfAJob(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
@@ -138,6 +140,7 @@ const (
 // TestLargeMapSurvives kills the client and the leader in the middle of a large map. The
 // job must continue, and another command must find all results in order.
 func TestLargeMapSurvives(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
 	var in bytes.Buffer
@@ -233,6 +236,7 @@ func peakMemory(t *testing.T, pid int) int64 {
 // A job of "farm map --detach" must continue after the end of its client and of a node.
 // Other commands can follow it and read its results.
 func TestJobsOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 func TestJobCommands(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.jobs = map[string]*api.Job{"bad": {Id: "bad", State: "failed", Total: 3, Succeeded: 2, Failed: 1, FirstError: "bad.1", Created: 1_000_000_000, Finished: 2_000_000_000}}
 	f.tasks["bad.1"] = &api.Task{Id: "bad.1", State: "failed", Error: &api.TaskError{Kind: "panic", Message: "no"}}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -20,6 +21,7 @@ func dialNewFarm(t *testing.T, dir string) *tasks.Client {
 }
 
 func TestSetKeepsFloats(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ns := dialNewFarm(t, t.TempDir()).Namespace("a")
 	if _, err := ns.Exec(t.Context(), "import \"fmt\"\nvar old int\nvar own T\ntype T int\n"+
@@ -57,6 +59,7 @@ func TestSetKeepsFloats(t *testing.T) {
 }
 
 func TestLibraryAcceptsEngineVM(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	c, ctx := dialNewFarm(t, t.TempDir()), t.Context()
 	task := tasks.Task{Engine: "vm", Source: "1"}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -57,6 +58,7 @@ func Step(n int) (int, error) {
 
 // Tasks without retries meet four workers that stop, each in another way.
 func TestStoppedWorkersCostNothing(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f, addr := startBareFarm(t)
 	admin := newUser(t, "FARM_ADDR="+addr)
@@ -138,6 +140,7 @@ func TestStoppedWorkersCostNothing(t *testing.T) {
 }
 
 func TestWorkerEndsByItself(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	_, addr := startBareFarm(t)
 	newUser(t).want(0, `msg="this worker has ended" reason="it has had no task`, "worker", "--join", addr, "--idle-exit", "1s")
@@ -145,6 +148,7 @@ func TestWorkerEndsByItself(t *testing.T) {
 }
 
 func TestLongTaskNeedsALongLifetime(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f, addr := startBareFarm(t)
 	endIn := func(d time.Duration) string { return fmt.Sprint("SLURM_JOB_END_TIME=", time.Now().Add(d).Unix()) }
@@ -159,6 +163,7 @@ func TestLongTaskNeedsALongLifetime(t *testing.T) {
 }
 
 func TestTaskOutlivesLifetimes(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f, addr := startBareFarm(t)
 	f.start(tasks.Task{ID: "long", Source: stubbornCell(4)})
@@ -176,6 +181,7 @@ func TestTaskOutlivesLifetimes(t *testing.T) {
 
 // The leader must commit the return of its own attempt before it hands over the leadership.
 func TestStoppedLeaderReturnsItsAttempts(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := startCheckpointFarm(t, t.TempDir())
 	ids := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i"} // more than two nodes can run

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // testLimit runs commands that fail if another one of their job runs.
@@ -28,6 +30,7 @@ func (f commandFarm) testTimers(t *testing.T) {
 
 // Each command waits for all others, so more of them must run than the machine has CPUs.
 func TestLimitGivesLocalFarmSlots(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	f, n := commandFarm{t.TempDir()}, min(runtime.NumCPU()+3, 32)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
@@ -26,6 +27,7 @@ func (r commandResult) shows(t *testing.T, texts ...string) {
 }
 
 func TestTaskListLeavesOutBatchesOnATerminal(t *testing.T) {
+	tier.Nightly(t)
 	farm, mux := taskstest.New(t), tasks.NewMux()
 	tasks.Declare[int, int]("divide", tasks.Task{}).Handle(mux, func(_ context.Context, n int) (int, error) { return 9876 / n, nil })
 	farm.Serve(mux, tasks.WorkerOptions{})
@@ -56,12 +58,14 @@ func TestTaskListLeavesOutBatchesOnATerminal(t *testing.T) {
 
 // Like release 0.8, the fake farm names no sources.
 func TestTaskListWithoutSourcesOnATerminal(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	onTerminal(t, f, "submit", "--id", "mine", "-c", "1").has(t, 0)
 	onTerminal(t, f, "task", "list").shows(t, "mine")
 }
 
 func TestQueueListShowsLimitsOfKeysOnATerminal(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	onTerminal(t, f, "queue", "set", "--key-rate", "100/m", "--key-concurrency", "2", "mail").has(t, 0)
 	onTerminal(t, f, "queue", "list").shows(t, "DELAYED", "LIMITED", "KEYS", "mail limits each key to 100/m, 2 at a time")

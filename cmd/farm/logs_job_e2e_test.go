@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestLogsOfAJob(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := loopFarm{t, t.TempDir()}
 	startFarm(t, f.dir)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // loopFarm runs commands on a real farm.
@@ -25,6 +27,7 @@ func (f loopFarm) want(code int, out, said string, args ...string) string {
 }
 
 func TestLoopsOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

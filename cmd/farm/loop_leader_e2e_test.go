@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
 // The rounds of a stretch pass through the leader's memory. The loop runs on a worker that is no node,
 // so only the leader itself can save them.
 func TestLeaderHandsOverDuringAStretch(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	nodes, f := startFarm(t, dir), loopFarm{t, dir}

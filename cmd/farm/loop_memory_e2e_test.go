@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
 // The worker offers 100 MiB. Its GOMEMLIMIT leaves 16 MiB for its cache, and 32 MiB for drafts in its own process.
 func TestStretchesOnASmallWorker(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c, err := localfarm.Start(t.Context(), localfarm.ClusterOptions{Dir: filepath.Join(dir, localDir), Nodes: 1,

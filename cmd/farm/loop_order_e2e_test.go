@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -174,6 +175,7 @@ func (l *mixLoop) wantModel() {
 }
 
 func TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	nodes := startFarm(t, dir, "--slots", "1") // so the members spread over the nodes, and some share one

@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // Each group has more namespaces than the farm has slots.
 func TestStoreEveryOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir, "--slots", "1")
@@ -153,6 +156,7 @@ func (f loopFarm) refusesStoreEvery() {
 
 // The round never ends here, so only the second Ctrl-C can end the command.
 func TestCtrlCWaitsForTheStoreOfALocalFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := loopFarm{t, t.TempDir()}
 	f.want(0, "", "", "exec", "c", `import ("farm"; "time"); func turn() { if farm.Round() == 5 { time.Sleep(time.Hour) } }`)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 )
 
 const programWithLargeField = `package big
@@ -28,6 +29,7 @@ func (b *Big) Round() { b.Rounds += len(b.Noise) / 500_000 }
 
 // A worker with a token gets only the chunks of its work. The rounds of a sprint are work, although they are no tasks.
 func TestWorkerWithATokenLoadsTheMembersOfASprint(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	nodes := startFarm(t, t.TempDir(), "--no-work")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk/transfer"
+	"farm/internal/dev/tier"
 )
 
 // writeNoise writes a JSON string of several chunks, and returns it.
@@ -39,6 +40,7 @@ func (u user) spoilChunks(spoil func(path string) error) {
 
 // Each command starts the local farm again, so no node remembers a loss.
 func TestSettingAgainRepairs(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	u := newUser(t)
 	text := u.writeNoise("value.json")
@@ -82,6 +84,7 @@ func TestSettingAgainRepairs(t *testing.T) {
 }
 
 func TestRunningAgainRepairs(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u := newUser(t)
 	want := u.writeNoise("shared") + u.writeNoise("input")

@@ -7,10 +7,12 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/manual"
+	"farm/internal/dev/tier"
 )
 
 // The tests in tools/dist format the page with man.
 func TestManualHasAllVerbsAndFlags(t *testing.T) {
+	tier.Nightly(t)
 	page := farmCommand(t.Context(), t, nil, "", "manual").out
 	examples := manual.Examples()
 	for path, verb := range verbsByPath(allCommands(), "") {

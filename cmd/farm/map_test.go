@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 func TestMapCommand(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	dir := t.TempDir()
 	program, in, out := filepath.Join(dir, "p.go"), filepath.Join(dir, "in.jsonl"), filepath.Join(dir, "out.jsonl")

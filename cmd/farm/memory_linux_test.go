@@ -24,6 +24,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -134,6 +135,7 @@ func (f cappedFarm) catchUpBySnapshot(node int) {
 // Thirty clients detach their maps at once before a worker exists. A node that was away catches up through a snapshot,
 // another one restarts, one job is cancelled, and the others finish.
 func TestNodesHoldWaitingInputs(t *testing.T) {
+	tier.Nightly(t)
 	const clients = 30
 	each := *waitingMB * 1e6 / documentBytes / clients
 	f, ctx := startCappedFarm(t, 3), t.Context()
@@ -189,6 +191,7 @@ func TestNodesHoldWaitingInputs(t *testing.T) {
 
 // Thirty clients set large variables at once. Then they replace larger ones.
 func TestNodeHoldsLargeVariables(t *testing.T) {
+	tier.Nightly(t)
 	const clients = 30
 	f := startCappedFarm(t, 1, "GOMAXPROCS=16") // the requests must overlap on a small machine too
 	together := func(name string, do func(context.Context, *tasks.Namespace) error) {
@@ -218,6 +221,7 @@ func TestNodeHoldsLargeVariables(t *testing.T) {
 
 // A small node refuses the values that it cannot hold or convert, and still replaces large variables.
 func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
+	tier.Nightly(t)
 	const refusal = "give the nodes more memory"
 	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=96MiB"), t.Context()
 	ns := f.Namespace("values")
@@ -265,6 +269,7 @@ func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
 
 // The worker of a small node frees the variables of earlier cells, and leaves the tasks that do not fit to a larger worker.
 func TestOwnWorkerRefusesWhatDoesNotFit(t *testing.T) {
+	tier.Nightly(t)
 	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=64MiB"), t.Context()
 	ns := f.Namespace("loading")
 	for _, name := range []string{"a", "b", "c"} {
@@ -293,6 +298,7 @@ func TestOwnWorkerRefusesWhatDoesNotFit(t *testing.T) {
 
 // Cells whose variables do not fit into the worker together take turns, however long the others run.
 func TestCellsWaitForMemory(t *testing.T) {
+	tier.Nightly(t)
 	const contexts = 4
 	f := startCappedFarm(t, 1, "GOMEMLIMIT=112MiB", "FARM_NODE_SLOTS=4")
 	g, ctx := errgroup.WithContext(t.Context())
@@ -325,6 +331,7 @@ func (f cappedFarm) fillShards(names []string) {
 
 // Tasks that need several large variables must not each load a part, and then wait for each other.
 func TestPartlyLoadedTasksDoNotWaitForEachOther(t *testing.T) {
+	tier.Nightly(t)
 	f := startCappedFarm(t, 1, "GOMEMLIMIT=112MiB", "FARM_NODE_SLOTS=4")
 	names := []string{"c0", "c1", "c2", "c3"}
 	f.fillShards(names)
@@ -368,6 +375,7 @@ func TestPartlyLoadedTasksDoNotWaitForEachOther(t *testing.T) {
 
 // The sets behind a cell have limited memory, which they give back. They do not hold up other namespaces.
 func TestWaitingSetsAreLimited(t *testing.T) {
+	tier.Nightly(t)
 	const fitting = 41 // documents in a sixteenth of the memory
 	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=64MiB"), t.Context()
 	ns := f.Namespace("busy")

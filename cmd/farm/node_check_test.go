@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 )
 
 func TestNodeCheck(t *testing.T) {
+	tier.Nightly(t)
 	t.Chdir(t.TempDir())
 	os.WriteFile("file", nil, 0o600)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -71,6 +73,7 @@ func TestNodeCheck(t *testing.T) {
 }
 
 func TestSettingsDoNotReachLocalFarms(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	newUser(t, "FARM_NODE_CONFIG=missing.toml").want(0, "42", "submit", "-c", "6*7")
 }

@@ -16,6 +16,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/base/sys/failpoint"
+	"farm/internal/dev/tier"
 )
 
 // runningNode is a "farm node" process.
@@ -59,6 +60,7 @@ func (n *runningNode) stop() {
 // The node that founds a farm of three is killed at several points. After its restart the
 // farm must become ready.
 func TestFounderRestart(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	for _, point := range []string{"log.before-write:1", "log.after-write:1", "vote.before-write:3", "state.before-commit:1"} {
 		t.Run(point, func(t *testing.T) {
@@ -97,6 +99,7 @@ func TestFounderRestart(t *testing.T) {
 
 // "farm node remove" removes a node that does not answer, and refuses one that answers.
 func TestNodesOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
@@ -134,6 +137,7 @@ func nodeWithLimit(ctx context.Context, dir, limit string) *exec.Cmd {
 }
 
 func TestNodeNamesLimits(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	for limit, want := range map[string]string{
 		"ulimit -n 200":     "open files (ulimit -n) is 200",
@@ -156,6 +160,7 @@ func TestNodeNamesLimits(t *testing.T) {
 
 // A node must run with much less address space than it usually reserves.
 func TestNodeWithLittleAddressSpace(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()

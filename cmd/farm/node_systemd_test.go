@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The function that it returns waits for a message with a prefix.
@@ -38,6 +39,7 @@ func fakeSystemd(t *testing.T) (expect func(prefix string)) {
 }
 
 func TestSystemdSeesTheFirstNodeReadyWithoutALeader(t *testing.T) {
+	tier.Nightly(t)
 	expect, ports := fakeSystemd(t), portstest.Reserve(t, 4)
 	start := func(i int) *runningNode {
 		n := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[i], "--raft", ports[2+i], "--join", ports[0]+","+ports[1], "--bootstrap-expect", "2")

@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/namespace"
 )
 
 func TestVariables(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
 	run("set", "c0,c1,d", "x", "1").check(t, 0, "", "")
@@ -47,6 +49,7 @@ func TestVariables(t *testing.T) {
 }
 
 func TestExecInMany(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
 	run("exec", "a", "1 // value 5").check(t, 0, "5\n", "")
@@ -57,6 +60,7 @@ func TestExecInMany(t *testing.T) {
 // An import restores the exported items. Other files are refused before the command
 // connects.
 func TestExportAndImport(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(stdin string, args ...string) commandResult {
 		t.Helper()
@@ -100,6 +104,7 @@ func TestExportAndImport(t *testing.T) {
 
 // The farm reads all its finished tasks for a list, but only the matching ones for a search.
 func TestRemovalOfNamespacesSearchesOnceForAll(t *testing.T) {
+	tier.Nightly(t)
 	failed := []*api.Task{
 		{Id: "s/1", Parent: "s", Namespace: "c7", Source: "message", Finished: 1},
 		{Id: "s/2", Parent: "s", Namespace: "c7", Source: "timer", Finished: 2},

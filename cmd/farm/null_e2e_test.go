@@ -3,10 +3,13 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // A null that becomes 0 does not stop a command, and each way in reports it.
 func TestNullForANumberIsReported(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	startFarm(t, dir)
 	writeTree(t, dir, map[string]string{"f.go": "func Half(x float64) float64 { return x / 2 }\n", "t.json": "[12, null, 18]\n"})

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 const stuckOrderSource = `package shop
@@ -38,6 +40,7 @@ func (o *Order) Remind() { fmt.Println("reminded") }
 `
 
 func TestToolsExplainAnObject(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	f := deployFolder{t, t.TempDir()}
 	startFarm(t, f.dir)

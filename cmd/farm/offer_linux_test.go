@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -18,6 +19,7 @@ import (
 const readsResources = `import ("farm"; "fmt"); fmt.Sprint(farm.CPUs(), farm.Memory()>>20, farm.Resource("gpu"))`
 
 func TestWorkerEnforcesItsOffer(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports := portstest.Reserve(t, 2)
 	awaitReady(t, startNode(t.Context(), t, "", "--no-resources", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
@@ -41,6 +43,7 @@ func TestWorkerEnforcesItsOffer(t *testing.T) {
 }
 
 func TestSlotsFollowTheAffinity(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	taskset, err := exec.LookPath("taskset")
 	own, _ := exec.Command(taskset, "-cp", fmt.Sprint(syscall.Getpid())).Output()
@@ -59,6 +62,7 @@ func TestSlotsFollowTheAffinity(t *testing.T) {
 }
 
 func TestDevOffersTheMachineOnce(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u := newUser(t)
 	cmd := farmProcess(t.Context(), u.dir, "dev", "--open", "--cpus", "3", "--memory", "5GiB", "--resource", "gpu=2,")
@@ -87,6 +91,7 @@ func TestDevOffersTheMachineOnce(t *testing.T) {
 }
 
 func TestAccountFollowsOwnMemory(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports := portstest.Reserve(t, 3)
 	awaitReady(t, startNode(t.Context(), t, "", "--own-memory", "1GiB", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1], "--http", ports[2]))

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"farm/dashboard"
+	"farm/internal/dev/tier"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )
@@ -257,6 +258,7 @@ func (f *optionFarm) checkRefused(t *testing.T, set sampleSet, before []string, 
 }
 
 func TestEveryOptionOnEveryPath(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := startOptionFarm(t)
 	t.Run("submit", f.testSubmit)

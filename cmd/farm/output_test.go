@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/dev/tier"
 )
 
 // brokenWriter returns an error after capacity bytes, as a file does.
@@ -32,6 +33,7 @@ func (w *brokenWriter) Write(b []byte) (int, error) {
 // If standard output cannot be written, the command ends and cancels its job. This is a
 // failure, unless the reader has closed the pipe, as head does.
 func TestFailedWriteEndsCommand(t *testing.T) {
+	tier.Nightly(t)
 	run := func(f *fakeFarm, err error, stdin string, args ...string) commandResult {
 		var errs bytes.Buffer
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -58,6 +60,7 @@ func TestFailedWriteEndsCommand(t *testing.T) {
 
 // A command for several namespaces reports each failure and completes the others.
 func TestFailuresOfSeveralNamespaces(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.vars["b"] = map[string]string{"x": "1"}
 	r := farmCommand(t.Context(), t, f, "", "get", "a,b,c", "x")
@@ -76,6 +79,7 @@ func TestFailuresOfSeveralNamespaces(t *testing.T) {
 
 // Text of users must not control the terminal through a list or message.
 func TestControlCharactersAreEscaped(t *testing.T) {
+	tier.Nightly(t)
 	for in, want := range map[string]string{
 		"plain é 北京\tx\n":       "plain é 北京\tx\n",
 		"a\r\x1b[2J\x07b\x7f":   `a\u000d\u001b[2J\u0007b\u007f`,

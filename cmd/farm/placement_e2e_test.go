@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 )
 
 // The test follows docs/resources.md.
 func TestPlacementByResources(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports, secret := portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -51,6 +52,7 @@ func removeCall(number uint32) {
 }
 
 func TestMistakesWithoutTheSandbox(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	u, secret := newUser(t, noLandlockEnv+"=1"), filepath.Join(t.TempDir(), "secret")
 	u.want(0, "", "secret", "create", secret)
@@ -70,6 +72,7 @@ func TestMistakesWithoutTheSandbox(t *testing.T) {
 }
 
 func TestWorkersWithoutTheSandbox(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	dir, granted := t.TempDir(), t.TempDir()
@@ -150,6 +153,7 @@ func startDev(t *testing.T, u user) (stop func() string) {
 }
 
 func TestLocalFarmOnASystemWithoutTheSandbox(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const notice = "only your own programs and commands, and without the sandbox, because the kernel offers no Landlock"
 	owner := newUser(t, noLandlockEnv+"=1")
@@ -166,6 +170,7 @@ func TestLocalFarmOnASystemWithoutTheSandbox(t *testing.T) {
 }
 
 func TestCommandFailsIfTheLocalFarmCannotRunIt(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const lack = "this farm runs no commands: noexec"
 	dir := t.TempDir()

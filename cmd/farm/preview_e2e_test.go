@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/dev/tier"
 )
 
 // columnNames returns different names with the signs that JSON tags and tables treat specially.
@@ -36,6 +37,7 @@ func columnNames(random *rand.Rand, n int) (names []string) {
 // In each command the function or variable gets the records of --preview, with the value of each
 // column in its field.
 func TestFunctionsReceiveThePreview(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	addrs := startFarm(t, dir).Addrs()
 	t.Chdir(dir)

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // toolsOfModel is the second file of the program with sweepModel.
@@ -80,6 +82,7 @@ func Add(n int) int { total += n; return total }
 
 // One program on one farm goes through all commands that take a folder.
 func TestProgramsOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

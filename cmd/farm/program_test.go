@@ -3,10 +3,13 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // The command refuses options that do not suit each other before it builds or submits anything.
 func TestWrongUsageOfProgramsAndSweeps(t *testing.T) {
+	tier.Nightly(t)
 	t.Chdir(t.TempDir())
 	writeTree(t, ".", map[string]string{"cell.go": "func F(n int) int { return n }", "prog/main.go": "package main", "a.txt": ""})
 	f := newFakeFarm(t)

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 const typedProgram = `package typed
@@ -45,6 +47,7 @@ func AddWithContext(ctx context.Context, r Row) {}
 
 // The declared types of a program give those of its tables. A first context and a final error are no part of them.
 func TestDeclaredTypesOfAProgram(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -15,6 +16,7 @@ import (
 // TestQueuesOnARealFarm checks limits, labels and unique keys of queues, on a farm whose
 // leader is killed.
 func TestQueuesOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir, "--slots", "4", "--label", "zone=here")

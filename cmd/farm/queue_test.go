@@ -4,10 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestQueueCommands(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
 

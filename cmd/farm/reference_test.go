@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/manual"
+	"farm/internal/dev/tier"
 )
 
 //go:generate go test -count=1 -vet=off -run ^(TestHelp|TestReference|TestFieldsOfJSON|TestLimitsPage)$ . -update
@@ -184,6 +185,7 @@ func typeText(t reflect.Type) (string, reflect.Type) {
 
 // The output of --json must have only the documented fields.
 func TestPrintedFieldsAreDescribed(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.vars["c0"] = map[string]string{"x": "[1]"}
 	for _, line := range [][]string{{"submit", "--json", "-c", "1"}, {"status", "--json"}, {"job", "list", "--json"}, {"get", "--json", "c0", "x"},

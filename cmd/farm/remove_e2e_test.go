@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
 // Succeeded tasks go only with --force, or if they have no --keep and full disks have stopped the farm.
 func TestRemoveSucceededTasks(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	full := filepath.Join(dir, "full")
@@ -87,6 +89,7 @@ func chunkBytes(t *testing.T, dir string) (bytes int64) {
 // The command reports the space that a job keeps. The farm deletes the input files when the job ends, and the output files
 // when the job is removed.
 func TestJobsGiveTheirSpaceBack(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const size = 4 << 20
 	u := newUser(t)

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // In a script, standard output has only data. The first failed cell decides the exit code.
 func TestReplScript(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	r := farmCommand(t.Context(), t, f, "a := 1 // value 1\n\nb := func() int {\n\n\treturn 2 // print hello\n}\n:quit\nnever run", "repl", "c")
 	r.check(t, 0, "1\nhello\n", "")
@@ -40,6 +42,7 @@ func TestReplScript(t *testing.T) {
 }
 
 func TestUndo(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.vars["c"] = map[string]string{"x": "1"}
 	f.version.Store(7)
@@ -61,6 +64,7 @@ func TestUndo(t *testing.T) {
 }
 
 func TestReplAtATerminal(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := newFakeFarm(t)
 	dir := t.TempDir()
@@ -172,6 +176,7 @@ func tutorial(t *testing.T) (cells [][2]string) {
 // This test pastes the examples of a Go tutorial. In the middle it kills the node to which
 // the prompt is connected.
 func TestReplOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -129,6 +130,7 @@ func (s guideScript) wantUnbrokenResult() {
 }
 
 func TestScriptStartsAgain(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	f := newRestartFarm(t)
 	s := f.script("a")
@@ -219,6 +221,7 @@ func (f restartFarm) restartAtOnceAndLater(interrupt func(prefix string, then fu
 }
 
 func TestScriptSurvivesEachInterruption(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := newRestartFarm(t)
 	f.restartAtOnceAndLater(func(prefix string, then func(restartCase)) {
@@ -275,6 +278,7 @@ func drive(ctx context.Context, c *tasks.Client, name string, reached func(place
 }
 
 func TestDriverSurvivesEachInterruption(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := newRestartFarm(t)
 	f.restartAtOnceAndLater(func(prefix string, then func(restartCase)) {

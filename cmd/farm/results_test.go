@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	_ "farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/tables/tablefile"
 )
 
@@ -23,6 +24,7 @@ const sameValue = "func F(v any) any { return v }"
 // A file has the format that its name says, and farm reads it. Other names are refused before the
 // command connects.
 func TestNamesOfOutputFiles(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	enterFolder(t, map[string]string{"f.go": sameValue, "g.go": "func G(list []string) int { return 0 }"})
 	const lines, refused = `["a"]` + "\n", "refused"
@@ -64,6 +66,7 @@ func TestNamesOfOutputFiles(t *testing.T) {
 }
 
 func TestOtherNamesThatAreRefused(t *testing.T) {
+	tier.Nightly(t)
 	enterFolder(t, map[string]string{"f.go": sameValue, "many": strings.Repeat("1\n", tablefile.MaxSheetRows+1)})
 	for command, code := range map[string]int{
 		"ns export a a.csv": exitUsage, "ns export a a.XLSX": exitUsage, "ns export a a.farm.gz": exitUsage,
@@ -84,6 +87,7 @@ func TestOtherNamesThatAreRefused(t *testing.T) {
 
 // farm names the values that a table changes, and keeps a job whose results do not fit a sheet.
 func TestTablesOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

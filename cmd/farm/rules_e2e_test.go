@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -48,6 +49,7 @@ type ruledFarm struct {
 }
 
 func TestRulesOfJobs(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := ruledFarm{dir: t.TempDir()}
 	f.Client = dialNewFarm(t, f.dir)

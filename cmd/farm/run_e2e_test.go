@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // commandFarm is a farm that runs commands, and the folder of its user.
@@ -76,6 +78,7 @@ func Pair(a, b int) int { return a - b }
 
 // All cases share one farm.
 func TestRun(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := commandFarm{t.TempDir()}
 	startFarm(t, f.dir, "--label", "zone=west", "--cpus", "4", "--resource", "gpu=4,7")

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -72,6 +73,7 @@ func runDevUntil(t *testing.T, u user, message string) {
 }
 
 func TestKilledJobWaitsForItsUser(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	for name, resume := range map[string]func(*testing.T, user){
@@ -100,6 +102,7 @@ func TestKilledJobWaitsForItsUser(t *testing.T) {
 }
 
 func TestDetachedJobContinuesWithTheNextFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	u, c := oneNodeFarm(t)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/internal/command/here"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -42,6 +43,7 @@ func marksIn(dir string) []string {
 
 // All cases share one farm. Those with workers of their own use labels.
 func TestHere(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	f := hereFarm{dir: t.TempDir()}

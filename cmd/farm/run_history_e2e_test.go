@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -70,6 +71,7 @@ type history struct {
 // After each successful job of a generated history, the output and the folder equal those of a shell loop, or the job names
 // the changed file. A preview agrees with its job, and an unchanged pipeline says only that it has computed nothing.
 func TestHistories(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needTools(t, "bash", "nice")
 	dir := t.TempDir()

@@ -3,9 +3,12 @@ package main
 import (
 	"os"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestScatterAndGatherCommands(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("xs.json", []byte("[1, 2,\n3, 4, 5]\n"), 0o600); err != nil {

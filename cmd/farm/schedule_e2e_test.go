@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestRepeatedSchedule(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	c := dialNewFarm(t, t.TempDir())
 	first := tasks.Schedule{Name: "s", Spec: "0 0 1 1 *", Task: tasks.Task{Handler: "h", Input: []byte(`{"a":1,"b":2}`)}}

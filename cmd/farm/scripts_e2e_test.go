@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -228,6 +229,7 @@ func (f restartFarm) awaitOblivion() {
 
 // Each start of an ordinary script gives the right result, or says why it may not.
 func TestOrdinaryScriptsStartAgain(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := newRestartFarm(t)
 	for name, list := range map[string]string{"weights1.json": "[1,1]", "weights2.json": "[2,2]"} {

@@ -14,6 +14,7 @@ import (
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -56,6 +57,7 @@ func awaitReady(t *testing.T, nodes ...*runningNode) {
 
 // The test follows the life of a secured farm of three nodes, as docs/operate.md starts it.
 func TestSecuredFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -166,6 +168,7 @@ func TestSecuredFarm(t *testing.T) {
 }
 
 func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports := portstest.Reserve(t, 3)
 	node := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1])
@@ -186,6 +189,7 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 }
 
 func TestLocalFarmIsOnlyForItsUser(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	owner := newUser(t)
 	addr := startFarm(t, owner.dir).Addrs()[0]

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 const shopSource = `package shop
@@ -34,6 +36,7 @@ func (l *List) Currency() string      { return farm.Arg("currency") }
 `
 
 func TestServiceOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	f := deployFolder{t, t.TempDir()}
 	nodes := startFarm(t, f.dir)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 )
 
 // family returns a process and its descendants, parents first.
@@ -38,6 +39,7 @@ esac`
 
 // A task with one retry meets a node and a worker whose machines signal all processes, and then needs its retry.
 func TestSignalledMachinesUseNoRetry(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
 	dir, secret := t.TempDir(), filepath.Join(t.TempDir(), "secret")

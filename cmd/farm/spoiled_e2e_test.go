@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -43,6 +44,7 @@ func serveSpoiled(t *testing.T, c *tasks.Client, handler string) {
 
 // The test follows the advice of a job that a broken worker has spoiled, word for word.
 func TestAdviceFinishesASpoiledJob(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	f := commandFarm{t.TempDir()}
 	c, err := tasks.Dial(t.Context(), startFarm(t, f.dir).Addrs()...)

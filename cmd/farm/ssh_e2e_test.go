@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -133,6 +134,7 @@ func (f sshFarm) release(dir string) { f.must(os.WriteFile(dir+"/go", nil, 0o600
 
 // The cases share one farm and one copy of the binary, and each finds no token of an earlier one.
 func TestSSH(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("--ssh needs Linux")
@@ -273,6 +275,7 @@ func textOfProcess(id string) string {
 }
 
 func TestMistakesWithSSH(t *testing.T) {
+	tier.Nightly(t)
 	for line, text := range map[string]string{
 		"run --ssh -oProxyCommand=x -- true":    "is not HOST, USER@HOST or",
 		"run --ssh lab1, -- true":               "is not HOST, USER@HOST or",

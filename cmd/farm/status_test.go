@@ -3,9 +3,12 @@ package main
 import (
 	"strconv"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestStatus(t *testing.T) {
+	tier.Nightly(t)
 	level := strconv.Itoa(fakeLevel)
 	f := newFakeFarm(t)
 	farmCommand(t.Context(), t, f, "", "status", "--json").check(t, 0, `{"leader":"n1","term":3,"nodes":[{"id":"n1","raft":"127.0.0.1:1","api":"","pid":123,"role":"leader","voter":true,"applied":812,"hash":"abcd","reachable":true,"refused":0,"withdrawn":0,"goroutines":0,"labels":{"gpu":"1"},"level":`+level+`}],`+

@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestStepsOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

@@ -11,10 +11,12 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/dev/tier"
 	"farm/internal/work/rerun"
 )
 
 func TestSubmit(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(stdin string, args ...string) commandResult {
 		t.Helper()
@@ -52,6 +54,7 @@ func TestSubmit(t *testing.T) {
 }
 
 func TestSubmitWithID(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	farmCommand(t.Context(), t, f, "", "submit", "--id", "a", "--retries", "3", "-c", "1 // value 1").check(t, 0, "1\n", "")
 	if s := f.submitted(); len(s) != 1 || s[0].Id != "a" || s[0].Retries != 3 {
@@ -62,6 +65,7 @@ func TestSubmitWithID(t *testing.T) {
 // The command finds mistakes in the source before it submits a task. For a private task it
 // does not even connect.
 func TestSubmitChecksFirst(t *testing.T) {
+	tier.Nightly(t)
 	r := farmCommand(t.Context(), t, nil, "", "submit", "-c", "x := undefined1\ny")
 	r.check(t, 1, "", "cell:1:6: undefined: undefined1\ncell:2:1: undefined: y\n")
 	r = farmCommand(t.Context(), t, nil, "", "submit", "-c", `import "os/exec"`)
@@ -83,6 +87,7 @@ func TestSubmitChecksFirst(t *testing.T) {
 }
 
 func TestSubmitToQueue(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(args ...string) commandResult {
 		t.Helper()
@@ -114,6 +119,7 @@ func TestSubmitToQueue(t *testing.T) {
 
 // TestTimeFlags checks that the flags for times and dependencies reach the farm.
 func TestTimeFlags(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	run := func(args ...string) commandResult {
 		return farmCommand(t.Context(), t, f, "", append([]string{"submit"}, append(args, "-c", "1")...)...)
@@ -144,6 +150,7 @@ func TestTimeFlags(t *testing.T) {
 }
 
 func TestInterruptCancelsTheTask(t *testing.T) {
+	tier.Nightly(t)
 	for _, args := range [][]string{{"submit", "-c", "1 // never"}, {"exec", "a", "1 // never"}, {"exec", "a,b", "1 // never"}} {
 		interruptCancels(t, args)
 	}

@@ -26,6 +26,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -133,6 +134,7 @@ func fillSegment() string {
 
 // Connections to all ports leave a node the files for its log and for cells.
 func TestNodeWithFewOpenFiles(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	n := launchNode(t, t.TempDir(), "ulimit -n 512 && exec "+nodeLine+"--slots 200", nil).ready()
 	client, err := tasks.Options{NoToken: true}.Dial(t.Context(), n.api)
@@ -175,6 +177,7 @@ func TestNodeWithFewOpenFiles(t *testing.T) {
 }
 
 func TestNodeAndCellsSurviveHangup(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	n := launchNode(t, t.TempDir(), "exec "+nodeLine, nil).ready()
 	n.run("exec", "a", "x := 1").check(t, 0, "", "")
@@ -193,6 +196,7 @@ func TestNodeAndCellsSurviveHangup(t *testing.T) {
 }
 
 func TestNodeWithAnyCharactersInItsPaths(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "-a b[*?{\\\"'$%41#&:;,=\n\t\xffé")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -232,6 +236,7 @@ func pipeWith(t *testing.T, text string) *os.File {
 }
 
 func TestSecretsFromPipes(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	secret := credential.NewFounder().Text()
 	model := httptest.NewTLSServer(nil) // lends its certificate
@@ -259,6 +264,7 @@ func TestSecretsFromPipes(t *testing.T) {
 }
 
 func TestNodeIgnoresVariablesOfOthers(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const key = "made-up-key"
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -284,6 +290,7 @@ func TestNodeIgnoresVariablesOfOthers(t *testing.T) {
 }
 
 func TestTokenInTheWrongSettingStaysSecret(t *testing.T) {
+	tier.Nightly(t)
 	token := credential.NewFounder().Text()
 	secret := token[strings.LastIndex(token, "-")+1:]
 	mistakes := [][]string{{token}, {"--data", t.TempDir(), token}}
@@ -301,6 +308,7 @@ func TestTokenInTheWrongSettingStaysSecret(t *testing.T) {
 }
 
 func TestCoreDumpsOfNodeHaveNoMemory(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	n := launchNode(t, t.TempDir(), "exec "+nodeLine, nil).ready()
 	proc := "/proc/" + strconv.Itoa(n.cmd.Process.Pid)
@@ -313,6 +321,7 @@ func TestCoreDumpsOfNodeHaveNoMemory(t *testing.T) {
 }
 
 func TestCellHasItsMemoryOnManyProcessors(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	if raceBuild() {
 		t.Skip("the race detector needs more memory than a cell can have")
@@ -333,6 +342,7 @@ func raceBuild() bool {
 }
 
 func TestCellsHaveLowPriorityWithoutPrivileges(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	if textOf("/proc/self/autogroup") == "" {
 		t.Skip("the kernel does not group processes by session")
@@ -392,6 +402,7 @@ func answerSlowly(c net.Conn, delay time.Duration) {
 
 // Each lookup takes longer than the timeouts of nodes, and of commands.
 func TestSlowNameServer(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports := portstest.Reserve(t, 4)
 	named := func(i int) string {

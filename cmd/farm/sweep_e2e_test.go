@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // writeTree creates files with their folders.
@@ -75,6 +77,7 @@ func checkSweep(t *testing.T, dir, code string) {
 }
 
 func TestSweepOfACell(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
@@ -112,6 +115,7 @@ func TestSweepOfACell(t *testing.T) {
 
 // A table has the zeros that a tag omits from JSON, but none for a failed input.
 func TestOmittedZerosInTables(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

@@ -6,9 +6,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 func TestSearchFlags(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	for flag, want := range map[string]*api.SearchTasks{
 		"--worker=w": {Worker: "w"}, "--cause=panic": {Cause: "panic"}, "--error=no user": {Text: "no user"}, "--waiting=other tasks": {Waiting: "other tasks"},

@@ -8,11 +8,13 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 )
 
 // TestParkedTasks checks "farm task retry" and "farm task remove", for single tasks and for
 // all.
 func TestParkedTasks(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	for id, state := range map[string]string{"a": "failed", "b": "failed", "c": "cancelled", "d": "succeeded"} {
 		f.tasks[id] = &api.Task{Id: id, State: state, Awaits: nil}
@@ -46,6 +48,7 @@ func TestParkedTasks(t *testing.T) {
 // TestChangeSelectedTasks checks that cancel, retry and remove change all tasks that a filter
 // selects.
 func TestChangeSelectedTasks(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	for id, state := range map[string]string{"a": "running", "b": "failed", "c": "running", "d": "succeeded"} {
 		f.tasks[id] = &api.Task{Id: id, State: state, Queue: "mail"}

@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestTemplates(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.vars["c0"] = map[string]string{"x": `{"B": [1, 2.5], "A": "text"}`}
 	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // TestTimesOnARealFarm checks delays, backoff, deadlines, dependencies and schedules while
 // the leader is killed.
 func TestTimesOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)

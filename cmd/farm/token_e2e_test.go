@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestRevokingNamesStoppedWork(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ctx, ports, secret := t.Context(), portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)

@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 )
 
 // A colleague's endless input has the only slot, so the log stands still while the others wait.
 func TestWaitingWorkNamesItsCause(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports, secret := portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 func TestShowUsage(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.tasks["t"] = &api.Task{Id: "t", State: "succeeded", Attempt: 2, Cpu: 1_500_000_000, PeakMemory: 3 << 30,
 		Earlier: []*api.AttemptLog{{Attempt: 1, Usage: &api.Usage{PeakMemory: 1 << 30}}}}
@@ -25,6 +27,7 @@ func TestShowUsage(t *testing.T) {
 }
 
 func TestShowSlowSteps(t *testing.T) {
+	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.tasks["t"] = &api.Task{Id: "t", Namespace: "n", State: "succeeded", Notice: "warning: namespace n is slow", Slow: []*api.SlowStep{
 		{Namespace: "n", Variable: "x", Bytes: 3 << 20, Cause: "moved"},

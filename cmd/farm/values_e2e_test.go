@@ -7,11 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // TestValuesOnARealFarm checks that data enters and leaves farm complete and unchanged:
 // large variables, results, output, and types with their own JSON encoding.
 func TestValuesOnARealFarm(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
@@ -113,6 +116,7 @@ func writeProgram(t *testing.T, dir, text string) string {
 
 // TestDataFilesOnARealFarm follows tables from a file through a function into another file.
 func TestDataFilesOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)

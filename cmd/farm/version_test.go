@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"farm/internal/base/zones"
+	"farm/internal/dev/tier"
 	"farm/internal/work/feature"
 )
 
 // Scripts take words of the line by their positions, so the level follows all words of the releases.
 func TestVersionEndsWithTheLevel(t *testing.T) {
+	tier.Nightly(t)
 	released := fmt.Sprintf("farm %s %s %s/%s %s", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
 	want := fmt.Sprintf("%s feature level %d\n", released, feature.Newest)
 	for _, word := range []string{"version", "--version"} {

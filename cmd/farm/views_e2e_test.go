@@ -7,12 +7,14 @@ import (
 	"sync"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // One of three nodes is killed while a view runs cells in many namespaces. No acknowledged
 // change may be lost, and each namespace must run each cell once.
 func TestViewsOnARealFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	farm := startFarm(t, t.TempDir())
 	ctx := t.Context()

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/internal/work/bug"
 	"farm/localfarm"
 	"farm/scheduler"
@@ -80,7 +81,6 @@ func (w *wayBack) run(args ...string) commandResult {
 	return runProcess(w.T, w.dir, "", args...)
 }
 
-//farm:long
 func (w *wayBack) start() {
 	farm, err := localfarm.Start(w.Context(), localfarm.ClusterOptions{Dir: filepath.Join(w.dir, localDir), Env: []string{farmEnv + "=1"},
 		Args: []string{"--log-store", w.logStore, "--slots", "1"}, OnExit: func(_ int, err error) { w.exits <- err }})
@@ -184,6 +184,7 @@ func (w *wayBack) checkAndContinue() {
 }
 
 func TestWayBackAfterACommand(t *testing.T) {
+	tier.Gate(t)
 	w := newWayBack(t, "command", "wal")
 	w.run("backup", "--data", localDir, "farm.backup").has(t, exitRefused, "stop its node first")
 	w.crashUnderLoad(`at command \d+ of \d+ \(Submit\) for task \S+, namespace poison, token \S+`, func(ctx context.Context) {
@@ -216,6 +217,7 @@ func TestWayBackAfterACommand(t *testing.T) {
 }
 
 func TestWayBackAfterAnExpiry(t *testing.T) {
+	tier.Nightly(t)
 	w := newWayBack(t, "expiry", "boltdb")
 	w.crashUnderLoad("while it advanced the clock", func(ctx context.Context) {
 		// No worker has this handler, so the task waits until its deadline.
@@ -233,6 +235,7 @@ func TestWayBackAfterAnExpiry(t *testing.T) {
 
 // "farm dev" restarts other nodes, but this one would fail at each start.
 func TestDevEndsAfterAPanic(t *testing.T) {
+	tier.Nightly(t)
 	t.Setenv(bugEnv, "command")
 	dir := t.TempDir()
 	dev := farmProcess(t.Context(), dir, "dev", "-n", "1")

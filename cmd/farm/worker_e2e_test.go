@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -62,6 +63,7 @@ const endlessCell = `import "time"; for { time.Sleep(time.Second) }`
 
 // The test follows docs/workers.md.
 func TestWorkerMachine(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	ports, secret := portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)
@@ -134,6 +136,7 @@ func fullPipe(t *testing.T) *os.File {
 }
 
 func TestWorkerWorksAndEndsWithAFullPipe(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	ports := portstest.Reserve(t, 2)
 	awaitReady(t, startNode(t.Context(), t, "", "--no-work", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
@@ -149,6 +152,7 @@ func TestWorkerWorksAndEndsWithAFullPipe(t *testing.T) {
 }
 
 func TestWorkerMachinesSurviveFaults(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir, ctx := t.TempDir(), t.Context()
 	farm := startFarm(t, dir, "--no-work")

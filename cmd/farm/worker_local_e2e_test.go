@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestWorkerFindsFarmDev(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	u := newUser(t)
 	u.want(exitUsage, `start "farm dev"`, "worker")

@@ -7,11 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // The node has a database in which Vancouver has the rules of Tokyo. Its cells and schedules must use
 // that, and a replay of its log with another database must give the same state.
 func TestTimeZonesOfTheSystem(t *testing.T) {
+	tier.Nightly(t)
 	builtIn, err := zip.OpenReader("../../internal/base/zones/zoneinfo.zip")
 	if err != nil {
 		t.Fatal(err)

@@ -4,7 +4,7 @@
 // version a farm of the release, and each step must then do what it did in one of the other runs. The
 // package also compares the names, the type and the default of each flag.
 //
-// The package contains only tests, and "make test-releases" runs them.
+// The package contains only tests.
 //
 // The name of a case begins with its origin:
 //

@@ -9,10 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 var (
-	enabled    = flag.Bool("releases", false, "compare this version with the last release")
 	substitute = flag.String("farm", "", "absolute path of a farm command that takes the place of this version")
 	recordsDir = flag.String("records", "", "folder that keeps what each farm command did, so that a later test does not run it again")
 )
@@ -28,11 +29,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-//farm:long
 func TestReleases(t *testing.T) {
-	if !*enabled {
-		t.Skip("make test-releases runs this test")
-	}
+	tier.Gate(t)
 	lab := newLab(t)
 	accepted, err := parseAccepted(readFile(t, acceptedFile))
 	check(t, err)

@@ -9,10 +9,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // TestPartialAgree proves that the declarations in partial/ match the real packages.
 func TestPartialAgree(t *testing.T) {
+	tier.Gate(t)
 	list, err := exec.Command("go", append([]string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, partialPaths...)...).Output()
 	if err != nil {
 		t.Fatal(err)

@@ -116,6 +116,7 @@ func (o outcome) fault(want string) string {
 
 // TestProgramsAsCells proves that each engine prints what compiled Go prints, unless it refuses a cell by name or warns.
 func TestProgramsAsCells(t *testing.T) {
+	tier.Nightly(t)
 	programs := random.Programs([]byte("cells"), cellPrograms)
 	want := random.Split(runCompiled(t, random.File(programs...)))
 	for engine, maxExcused := range map[string]int{ns.EngineVM: maxExcusedOnVM, ns.EngineYaegi: maxExcusedOnYaegi} {

@@ -34,7 +34,10 @@ const (
 // TestPrograms compares the vm with the Go compiler for a few programs. To test more:
 //
 //	go test ./engine/fuzzgen -fuzz FuzzPrograms -fuzztime 20m -parallel 1
-func TestPrograms(t *testing.T) { compareWithGo(t, []byte("a few"), fewPrograms) }
+func TestPrograms(t *testing.T) {
+	tier.Nightly(t)
+	compareWithGo(t, []byte("a few"), fewPrograms)
+}
 
 var (
 	search = flag.Duration("search", 30*time.Second, "how long TestSearch looks for programs that differ")
@@ -56,6 +59,7 @@ func TestSearch(t *testing.T) {
 
 // FuzzPrograms generates many programs from each input.
 func FuzzPrograms(f *testing.F) {
+	tier.Nightly(f)
 	n := fewPrograms // for the seed corpus
 	for _, name := range []string{"test.fuzz", "test.fuzzworker"} {
 		if x := flag.Lookup(name); x != nil && x.Value.String() != "" && x.Value.String() != "false" {

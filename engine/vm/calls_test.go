@@ -10,10 +10,12 @@ import (
 
 	"farm/engine/vm"
 	"farm/engine/vm/gonum"
+	"farm/internal/dev/tier"
 )
 
 // TestProgramsAsInGo compares the output of the programs in testdata/compared with compiled Go.
 func TestProgramsAsInGo(t *testing.T) {
+	tier.Gate(t)
 	files, err := filepath.Glob("testdata/compared/*.go.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no programs", err)

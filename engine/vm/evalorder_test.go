@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"farm/engine/vm"
+	"farm/internal/dev/tier"
 )
 
 // The operands are integers and never panic. Each # stands for another operand.
@@ -60,6 +61,7 @@ func compiledOutput(t *testing.T, src string) string {
 
 // TestOperandsAsInGo compares statements whose calls change all variables with compiled Go.
 func TestOperandsAsInGo(t *testing.T) {
+	tier.Gate(t)
 	if version.Lang(runtime.Version()) != vm.GoVersion {
 		t.Skipf("the language leaves the order open, and the VM follows the compiler of %s", vm.GoVersion)
 	}

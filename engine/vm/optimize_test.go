@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/engine/vm"
+	"farm/internal/dev/tier"
 )
 
 var (
@@ -40,6 +41,7 @@ func (g grammar) expand(r *rand.Rand, text string, depth int) string {
 // TestShortcutsAsInGo compares loops that tempt the optimiser with compiled Go. They are full of
 // aliases, closures, goroutines and panics. Each form of a statement occurs at least once.
 func TestShortcutsAsInGo(t *testing.T) {
+	tier.Gate(t)
 	b, err := os.ReadFile("testdata/shortcuts.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 	"farm/examples/accounts/bank"
 	"farm/examples/internal/site"
+	"farm/internal/dev/tier"
 )
 
 // version is a variant of package bank. Its fee shows which code has answered a call or run a timer.
@@ -35,13 +36,16 @@ type production struct {
 	money   int      // of all accounts
 }
 
-func TestSmallBank(t *testing.T) { site.WithClock(t, func() { runProduction(t, 60, 4) }) }
+func TestSmallBank(t *testing.T) {
+	tier.Gate(t)
+	site.WithClock(t, func() { runProduction(t, 60, 4) })
+}
 
 func TestTenThousandAccounts(t *testing.T) {
+	tier.Nightly(t)
 	site.WithClock(t, func() { runProduction(t, 10_000, 32) })
 }
 
-//farm:long
 func runProduction(t *testing.T, accounts, atOnce int) {
 	p := &production{
 		customers: &customers{Site: site.Start(t, site.Options{AtOnce: atOnce, DeployPage: "../../docs/deploy.md"}), model: newModel()},

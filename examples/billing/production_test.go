@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -42,6 +43,7 @@ type production struct {
 }
 
 func TestProduction(t *testing.T) {
+	tier.Nightly(t)
 	if os.Getenv(clockVariable) == "" { // clients check the dates of certificates, so this process needs the clock too
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProduction$")
 		cmd.Env = append(os.Environ(), clockVariable+"="+filepath.Join(t.TempDir(), "clock"))

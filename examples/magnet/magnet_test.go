@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/farmtest"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
@@ -37,6 +38,7 @@ func TestStripsEqualTheWholeFilm(t *testing.T) {
 
 // TestShowcase runs the commands of the README while farm dev kills nodes.
 func TestShowcase(t *testing.T) {
+	tier.Nightly(t)
 	binary, err := localfarm.Build(t.TempDir())
 	check(t, err)
 	source, err := os.Getwd()

@@ -18,6 +18,7 @@ import (
 	"farm/examples/internal/site"
 	"farm/examples/tickets/office"
 	"farm/examples/tickets/provider"
+	"farm/internal/dev/tier"
 )
 
 // prices has the price of each version, which shows the code that has reserved a seat. The last version is a rollback.
@@ -38,11 +39,16 @@ type sale struct {
 	begun, returned atomic.Int64
 }
 
-func TestSmallSale(t *testing.T) { site.WithClock(t, func() { runSale(t, 2, 20, 3) }) }
+func TestSmallSale(t *testing.T) {
+	tier.Gate(t)
+	site.WithClock(t, func() { runSale(t, 2, 20, 3) })
+}
 
-func TestLargeSale(t *testing.T) { site.WithClock(t, func() { runSale(t, len(prices), 1000, 32) }) }
+func TestLargeSale(t *testing.T) {
+	tier.Nightly(t)
+	site.WithClock(t, func() { runSale(t, len(prices), 1000, 32) })
+}
 
-//farm:long
 func runSale(t *testing.T, versions int, ordersPerRound int64, atOnce int) {
 	mock := &provider.Mock{Delay: 200 * time.Millisecond, Loss: 0.1}
 	server := httptest.NewServer(mock)

@@ -8,10 +8,13 @@ import (
 	"os/exec"
 	"reflect"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // The functions that farm runs give the same answer as the independent plain program.
 func TestAgreesWithPlain(t *testing.T) {
+	tier.Gate(t)
 	in, err := os.ReadFile("texts.jsonl")
 	if err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )
@@ -82,6 +83,7 @@ func TestStringIsHarmless(t *testing.T) {
 }
 
 // TestEndlessStringIsHarmless waits for maxStringTime.
-//
-//farm:long
-func TestEndlessStringIsHarmless(t *testing.T) { checkHarmless(t, "for calls > 0 {}", "") }
+func TestEndlessStringIsHarmless(t *testing.T) {
+	tier.Nightly(t)
+	checkHarmless(t, "for calls > 0 {}", "")
+}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 )
 
@@ -21,6 +22,7 @@ import (
 // The program in testdata/edits covers the fields of methods, declared variables and messages.
 // Reflection cannot make named types, so the test compiles it with the generated versions.
 func TestGeneratedEditsOfPrograms(t *testing.T) {
+	tier.Nightly(t)
 	var source strings.Builder
 	source.WriteString("package main\n\nvar edits = []edit{\n")
 	const splitsPointer = 1682067797665907210 // one of two equal pointers in interfaces gets another type

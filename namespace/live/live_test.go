@@ -66,9 +66,8 @@ func unkept(err error) bool {
 // TestWarmEqualsRestored runs every case twice: in one live namespace, and restored in
 // another process before each cell. After each cell, the results, errors and items must be
 // equal, and the result must be the same as in Go.
-//
-//farm:long
 func TestWarmEqualsRestored(t *testing.T) {
+	tier.Gate(t)
 	o := startOthers(t)
 	for _, engine := range ns.Engines() {
 		t.Run(engine, func(t *testing.T) { warmEqualsRestored(t, engine, o) })

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 )
 
@@ -62,9 +63,8 @@ func f() int { return 1 }`, func(i int) string {
 //	go test ./namespace/live -run TestMemoryIsFlat/.*/ssa -v -timeout 0 -cells 100000
 //
 // prints the memory of the process during the test, including caches.
-//
-//farm:long
 func TestMemoryIsFlat(t *testing.T) {
+	tier.Nightly(t)
 	for _, kind := range cellKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			onEngines(t, func(t *testing.T, engine string) {

@@ -53,9 +53,10 @@ func as[E error](err error) bool { _, ok := errors.AsType[E](err); return ok }
 // successful ones also run in a second live namespace. A failed cell must leave all items
 // unchanged, and the other cells must give the same values and items in both. From time to
 // time the first one is restored from its items. Use -rapid.checks=2000 for more runs.
-//
-//farm:long
-func TestFailuresChangeNothing(t *testing.T) { onEngines(t, failuresChangeNothing) }
+func TestFailuresChangeNothing(t *testing.T) {
+	tier.Gate(t)
+	onEngines(t, failuresChangeNothing)
+}
 
 func failuresChangeNothing(t *testing.T, engine string) {
 	if tier.IsRace {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"farm/engine/cell"
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 	"farm/namespace/internal/cases"
 )
@@ -222,9 +223,8 @@ func TestCallAfterADeclaration(t *testing.T) {
 }
 
 // TestGeneratedDeclarations compares generated sequences of cells with compiled Go.
-//
-//farm:long
 func TestGeneratedDeclarations(t *testing.T) {
+	tier.Nightly(t)
 	onEngines(t, func(t *testing.T, engine string) {
 		for _, c := range cases.Redeclarations(engine) {
 			t.Run(c.Name, func(t *testing.T) {

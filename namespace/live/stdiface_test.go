@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 )
 
@@ -29,9 +30,10 @@ var _ = errors.New`
 // TestTypesInStandardInterfaces checks that variables can hold values of declared types in
 // interfaces of the standard library, with their shared memory, and that these work in
 // another process.
-//
-//farm:long
-func TestTypesInStandardInterfaces(t *testing.T) { onEngines(t, typesInStandardInterfaces) }
+func TestTypesInStandardInterfaces(t *testing.T) {
+	tier.Nightly(t)
+	onEngines(t, typesInStandardInterfaces)
+}
 
 func typesInStandardInterfaces(t *testing.T, engine string) {
 	o := startOthers(t)

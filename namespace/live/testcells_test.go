@@ -5,14 +5,16 @@ import (
 	"testing"
 
 	"farm/internal/dev/testcells"
+	"farm/internal/dev/tier"
 )
 
 // TestZoo runs cells that use many kinds of variables. It runs them in one live namespace,
 // and in a new one that is restored before every cell. Items, values and errors must always
 // be equal.
-//
-//farm:long
-func TestZoo(t *testing.T) { onEngines(t, generatedCells) }
+func TestZoo(t *testing.T) {
+	tier.Nightly(t)
+	onEngines(t, generatedCells)
+}
 
 func generatedCells(t *testing.T, engine string) {
 	warm := newOn(t, engine, LoadOptions{})
@@ -44,9 +46,10 @@ func generatedCells(t *testing.T, engine string) {
 }
 
 // TestZooCellsSucceed checks that the generated cells never fail. Other tests rely on this.
-//
-//farm:long
-func TestZooCellsSucceed(t *testing.T) { onEngines(t, generatedCellsSucceed) }
+func TestZooCellsSucceed(t *testing.T) {
+	tier.Nightly(t)
+	onEngines(t, generatedCellsSucceed)
+}
 
 func generatedCellsSucceed(t *testing.T, engine string) {
 	for seed := range uint64(3) {

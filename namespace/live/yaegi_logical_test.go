@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	ns "farm/namespace"
 )
 
@@ -28,8 +29,8 @@ func randomCondition(r *rand.Rand, depth int) string {
 	return fmt.Sprintf(forms[r.IntN(len(forms))], randomCondition(r, r.IntN(depth)), randomCondition(r, r.IntN(depth)))
 }
 
-//farm:long
 func TestLogicalOperatorsAgreeWithVM(t *testing.T) {
+	tier.Nightly(t)
 	const setup = `type P struct{ X int }
 type B bool`
 	const cell = `func() (log []int) {

@@ -13,11 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // The steps share one farm, and each leaves its faults for the next one.
 func TestWithPrometheus(t *testing.T) {
+	tier.Nightly(t)
 	f := startWatched(t)
 	f.awaitAlert("FarmBackupOld", "")
 	f.run("", "farm", "backup", "farm.backup")

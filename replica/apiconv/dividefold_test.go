@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/scheduler"
 )
 
@@ -44,9 +45,8 @@ func TestFailedFoldCostsOnlyItsResult(t *testing.T) {
 }
 
 // A broken fold costs a limited number of tasks. The retry of its job still finds the results that it can fold.
-//
-//farm:long
 func TestBrokenFoldGivesUp(t *testing.T) {
+	tier.Nightly(t)
 	t.Run("ordered", func(t *testing.T) { testBrokenFold(t, true) })
 	t.Run("in any order", func(t *testing.T) { testBrokenFold(t, false) })
 }
@@ -70,9 +70,8 @@ func testBrokenFold(t *testing.T, ordered bool) {
 }
 
 // After the user has mended a fold that was given up, retries of its tasks finish the job.
-//
-//farm:long
 func TestRetriedTasksOfAMendedFold(t *testing.T) {
+	tier.Gate(t)
 	w := worldWithBadStart(t, true, scheduler.MaxVainFolds+100, scheduler.MaxVainFolds+100)
 	w.finish()
 	w.unfoldable = nil
@@ -101,9 +100,8 @@ func worldWithBadStart(t *testing.T, ordered bool, unfoldable, inputs uint64) *j
 }
 
 // The bounds of batches never decide which results a fold takes after many failures.
-//
-//farm:long
 func TestTotalAfterManyFailedFolds(t *testing.T) {
+	tier.Gate(t)
 	const limit, good = scheduler.MaxVainFolds, 40
 	for _, c := range []struct {
 		ordered    bool

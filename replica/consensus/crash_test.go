@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/internal/dev/diskreplay"
+	"farm/internal/dev/tier"
 )
 
 // crashSegment is the size of a WAL segment in these tests. It is small, so that a short history
@@ -239,6 +240,7 @@ func checkCuts(t *testing.T, r *diskreplay.Recording, kind string, steps []step)
 // After a crash at any moment the log can be opened, contains all acknowledged entries, and
 // accepts new ones.
 func TestLogSurvivesEveryCrash(t *testing.T) {
+	tier.NoRace(t, "the test repeats one path with many values")
 	forEachStore(t, func(t *testing.T, kind string) {
 		r := diskreplay.Record(t, nil, func(dir string, mark func(string)) error { return perform(dir, kind, history, mark) })
 		checkCuts(t, r, kind, history)

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/dev/faketime"
+	"farm/internal/dev/tier"
 )
 
 // openGuarded opens a log store in dir with an armed guard.
@@ -152,9 +153,8 @@ func TestStoreConformance(t *testing.T) {
 }
 
 // The log and a deletion at its end can span several segments of the WAL.
-//
-//farm:long
 func TestLargeLog(t *testing.T) {
+	tier.Nightly(t)
 	const size, last = 512 << 10, 80 // 40 MiB, at least two segments
 	forEachStore(t, func(t *testing.T, kind string) {
 		dir := t.TempDir()

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+
+	"farm/internal/dev/tier"
 )
 
 // raft's own transport sends each type of message, and understands the answer.
@@ -75,6 +77,7 @@ func leastAllocated(call func()) uint64 {
 
 // A follower allocates an entry once to receive it, and not at all to store it, even in a new segment.
 func TestBudgetsOfLargeEntries(t *testing.T) {
+	tier.NoRace(t, "sync.Pool drops memory at random there")
 	const size = 1 << 20
 	entry := &raft.Log{Term: 1, Data: bytes.Repeat([]byte{1}, size)}
 	from, to := newTestTransport(t), newTestTransport(t)

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/dev/tier"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -75,6 +76,7 @@ func TestActivityOfAnObject(t *testing.T) {
 }
 
 func TestCallsOfTheLastHour(t *testing.T) {
+	tier.NoRace(t, "only inlining avoids the counted allocations")
 	f := newBank(t)
 	call := &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: "acct-*"}}}
 	want := &api.CallCounts{Methods: []*api.MethodCounts{{Method: "A.Pay", Calls: 2, Errors: 1, Mean: 7, Longest: 7}, {Method: "A.Take", Calls: 1, Failures: 1}}}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/worker"
 )
 
@@ -47,6 +48,7 @@ var paths = []path{
 }
 
 func TestBudgets(t *testing.T) {
+	tier.Gate(t)
 	skipInstrumented(t)
 	for _, p := range paths {
 		t.Run(p.name, func(t *testing.T) {

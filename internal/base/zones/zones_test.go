@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/tier"
 )
 
 // newDatabase returns a folder in which America/Vancouver has the rules of Tokyo.
@@ -61,6 +63,7 @@ func TestChoiceOfTheDatabase(t *testing.T) {
 
 // Stored times and schedules can name each zone of the database that comes with Go.
 func TestBuiltInHasTheZonesOfGo(t *testing.T) {
+	tier.Gate(t)
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)

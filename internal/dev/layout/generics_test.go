@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // maxRepetitions limits the functions that farm's packages compile although an earlier package has compiled them.
@@ -19,6 +21,7 @@ const maxRepetitions = 30000
 const countedBuild = "-gcflags=all=-dwarf=false"
 
 func TestGenericCodeIsSeldomRepeated(t *testing.T) {
+	tier.Gate(t)
 	var archives []string // in the order of their imports
 	isOwn := map[string]bool{}
 	for line := range strings.Lines(goOutput(t, "list", countedBuild, "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/farm")) {

@@ -8,8 +8,6 @@ import (
 )
 
 // A service must be able to update its modules, and the newest dependencies of a node do not always fit together.
-//
-//farm:short
 func TestServicesLinkFewModules(t *testing.T) {
 	for pkg, want := range map[string][]string{
 		"tasks":           modulesOfTasks,

@@ -8,6 +8,7 @@ import (
 	"testing/fstest"
 
 	"farm/internal/dev/mutate"
+	"farm/internal/dev/tier"
 )
 
 const library = `package sums
@@ -41,6 +42,7 @@ func newCheckout(t *testing.T) string {
 }
 
 func TestEachBuildHasOnlyItsFault(t *testing.T) {
+	tier.Gate(t)
 	root := newCheckout(t)
 	faults := mutate.New(root)
 	for _, edits := range [][]mutate.Edit{

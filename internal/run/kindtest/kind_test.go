@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/embedded"
+	"farm/internal/dev/tier"
 	"farm/internal/leaderstream"
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
@@ -126,6 +127,7 @@ func echoTask(id, input string) *api.Submit {
 }
 
 func TestTasksJobsAndSchedules(t *testing.T) {
+	tier.Gate(t)
 	f, ctx := open(t), t.Context()
 	f.call("", submit(echoTask("task", "7")))
 	_, err := f.Run(ctx, tasks.Task{Namespace: "all", Source: "var all []int\nfunc Add(n int) []int { all = append(all, n); return all }"})
@@ -169,6 +171,7 @@ func TestTasksJobsAndSchedules(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	tier.Gate(t)
 	f := open(t)
 	f.call("", submit(&api.Submit{Id: "cell", Work: &api.Work{}}))
 	for refusal, s := range map[string]*api.Submit{

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/run/sandbox/procfs"
 )
 
@@ -48,8 +49,8 @@ func TestSandboxIsNamedAsTheCause(t *testing.T) {
 // yamaVariable makes the test binary run its tests as with kernel.yama.ptrace_scope 2.
 const yamaVariable = "SANDBOX_TEST_YAMA"
 
-//farm:long
 func TestYamaIsNamedAsTheCause(t *testing.T) {
+	tier.Gate(t)
 	need(t, CheckCommands())
 	if os.Getenv(yamaVariable) == "" {
 		cmd := exec.Command(self, "-test.v", "-test.run", "^"+t.Name()+"$")
@@ -71,8 +72,8 @@ func TestYamaIsNamedAsTheCause(t *testing.T) {
 // serviceVariable makes the test binary run its tests without openat2, as in the packaged service.
 const serviceVariable = "SANDBOX_TEST_SERVICE"
 
-//farm:long
 func TestRulesHoldInThePackagedService(t *testing.T) {
+	tier.Nightly(t)
 	need(t, errors.Join(CheckPrograms(), CheckCommands()))
 	cmd := exec.Command(self, "-test.v", "-test.run", "^Test(SandboxIsNamed|ReadGrantsAre|ProgramFollowsNoLink|ProcessNotices)")
 	cmd.Env = append(os.Environ(), serviceVariable+"=1")

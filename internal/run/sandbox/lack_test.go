@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/dev/tier"
 )
 
 // lackVariable contains the number of a system call. The test binary then prints what a kernel without it lacks.
@@ -70,9 +72,8 @@ func TestMissingMechanismIsNamed(t *testing.T) {
 }
 
 // TestKernelOfRHEL9 repeats the tests of the rules in a process whose kernel lacks a flag of seccomp.
-//
-//farm:long
 func TestKernelOfRHEL9(t *testing.T) {
+	tier.Nightly(t)
 	need(t, errors.Join(CheckPrograms(), CheckCommands()))
 	cmd := exec.Command(self, "-test.v", "-test.run", "^TestWhat(Programs|Commands)Reach$")
 	cmd.Env = append(os.Environ(), rhel9Variable+"=1")
@@ -82,9 +83,8 @@ func TestKernelOfRHEL9(t *testing.T) {
 }
 
 // TestOldestKernel repeats tests with the rules that stand in for later versions of Landlock.
-//
-//farm:long
 func TestOldestKernel(t *testing.T) {
+	tier.Nightly(t)
 	need(t, errors.Join(CheckPrograms(), CheckCommands()))
 	defer func() { maxLandlock = 0 }()
 	maxLandlock = 2

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/dev/tier"
 	"farm/internal/run/sandbox/procfs"
 	"farm/internal/work/kinds"
 )
@@ -71,17 +72,16 @@ func repeatOn(t *testing.T, system string, tests ...string) {
 }
 
 // TestOldKernelWithoutTheSandbox repeats the tests of limits and ends without the calls that Linux 4.18 lacks.
-//
-//farm:long
 func TestOldKernelWithoutTheSandbox(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	repeatOn(t, "old kernel", "EndOfACommand", "NoProcessIsLeft", "SIGTERMComesFirst", "TreeBeyondItsMemoryFailsAlone", "DeletedFilesOfACommandCount",
 		"NothingInheritsTheWorkersDescriptors", "KernelLimitsWhatAProgramMaps", "ProgramBeyondItsMemoryIsKilled", "DeletedFilesOfAProgramCount",
 		"ProgramLivesAsLongAsItsWorker", "ExecutableThatCannotStart", "LimitsOfAPlainProgram", "ChildrenEndWithAPlainProgram")
 }
 
-//farm:long
 func TestSystemWithoutASubreaper(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	_, err := listProcesses()
 	need(t, err)
@@ -184,9 +184,8 @@ func TestPlainWitnessNamesItsSignal(t *testing.T) {
 }
 
 // A system that refuses signals stands in for a process of another user.
-//
-//farm:long
 func TestProcessThatCannotBeKilled(t *testing.T) {
+	tier.Gate(t)
 	if !plain {
 		t.Parallel()
 		repeatOn(t, "no signals", "ProcessThatCannotBeKilled")

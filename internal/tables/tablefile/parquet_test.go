@@ -19,6 +19,7 @@ import (
 	"pgregory.net/rapid"
 
 	_ "farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/tables/records"
 )
 
@@ -156,9 +157,8 @@ func TestLimitsOfParquet(t *testing.T) {
 }
 
 // The writer ends row groups, so that neither it nor a reader holds the whole table.
-//
-//farm:long
 func TestLargeTableHasRowGroups(t *testing.T) {
+	tier.Gate(t)
 	const size = testMaxRecord / 2
 	want := strings.Repeat(`"`+strings.Repeat("x", size)+"\"\n", rowGroupBytes/size+1)
 	file := mustWrite(t, records.Parquet, want)

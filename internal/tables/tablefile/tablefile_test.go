@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"farm/internal/dev/tier"
 	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
 )
@@ -197,9 +198,8 @@ func TestDamagedFiles(t *testing.T) {
 }
 
 // A table can have as many columns as the limit allows.
-//
-//farm:long
 func TestWidestTable(t *testing.T) {
+	tier.Gate(t)
 	want := "[" + strings.Repeat(`1,"a",`, records.MaxColumns/2-1) + "1,2]\nnull\n"
 	for _, f := range formats {
 		if got, _, err := read(f, mustWrite(t, f, want), records.ReaderOptions{}); got != want || err != nil {

@@ -8,12 +8,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // TestRedeclarationsAreGos compares the stored answers with those of compiled Go. With -update it writes them.
-//
-//farm:long
 func TestRedeclarationsAreGos(t *testing.T) {
+	tier.Gate(t)
 	file := filepath.Join(t.TempDir(), "main.go")
 	if err := os.WriteFile(file, []byte(sequencesProgram()), 0o600); err != nil {
 		t.Fatal(err)

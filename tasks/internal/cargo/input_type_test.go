@@ -7,10 +7,12 @@ import (
 	"sync"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/gobuild"
 )
 
 func TestProgramKnowsTheTypeOfItsInputs(t *testing.T) {
+	tier.Gate(t)
 	dir := t.TempDir()
 	const source = "package main\ntype Line struct{ UnitPrice int }\nfunc Price(l Line) int { return l.UnitPrice }\n"
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(source), 0o600); err != nil {

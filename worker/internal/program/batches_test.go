@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -28,6 +29,7 @@ func Double(n int) int {
 
 // Neither slow inputs nor a failure in a large batch concern other inputs.
 func TestTroubleInLargeBatches(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, func() (*tasks.Program, error) {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(lateTrouble), 0o600); err != nil {

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestCheckpointsIncludeFiles(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	// The task fails after four frames, and its retry continues with their files.
 	info := u.run(tasks.Task{Call: "Render", Inputs: encode(5), Retries: 1, Backoff: -1, KeepFiles: true})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -23,6 +24,7 @@ type conformance struct {
 func call(name string) tasks.Map { return tasks.Map{Call: name} }
 
 func TestConformanceOfValues(t *testing.T) {
+	tier.Gate(t)
 	conform(t, []conformance{
 		{call("Int"), `1 -9223372036854775808 9007199254740993 null 9223372036854775808 1.5 "1" "x"`, 3, ""},
 		{call("Uint"), `18446744073709551615 -1`, 1, ""},
@@ -70,6 +72,7 @@ func TestConformanceOfValues(t *testing.T) {
 }
 
 func TestConformanceOfLimits(t *testing.T) {
+	tier.Nightly(t)
 	conform(t, []conformance{
 		{tasks.Map{Call: "Act", Timeout: time.Second}, `"hang"`, 1, ""},
 		{call("Act"), `"stack" "a"`, 1, "stack"},
@@ -135,6 +138,7 @@ func (c conformance) outcomes(u user) (list []string) {
 }
 
 func TestFoldGetsTextThatJSONCannotHold(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, both)
 	run, _ := u.mapAll(tasks.Map{Call: "Raw", FoldNamespace: "fold" + tasks.NewID(), FoldCall: "AddAny"}, encode(1))
 	info, err := run.Fold(u.Context())
@@ -146,6 +150,7 @@ func TestFoldGetsTextThatJSONCannotHold(t *testing.T) {
 
 // A cell passes these results on, and a program must not let them change silently.
 func TestResultsThatAFoldCannotGet(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, both)
 	for function, want := range map[string]string{"Unnamed": "declare a named type", "Held": "the fold cannot get the result"} {
 		_, results := u.mapAll(tasks.Map{Call: function, FoldNamespace: "fold" + tasks.NewID(), FoldCall: "AddAny"}, encode(1))
@@ -156,6 +161,7 @@ func TestResultsThatAFoldCannotGet(t *testing.T) {
 }
 
 func TestConformanceOfOutput(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, both)
 	for _, source := range []string{cellSource(u), ""} {
 		info := u.run(tasks.Task{Source: source, Call: "Print", Inputs: encode("a", "b")})

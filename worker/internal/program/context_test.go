@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 var contexts = builder("contexts", "contexts")
 
 func TestContextIsNoPartOfAnInput(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, contexts)
 	for _, c := range []struct {
 		call   string
@@ -35,6 +37,7 @@ func TestContextIsNoPartOfAnInput(t *testing.T) {
 }
 
 func TestCancelEndsTheContext(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, contexts)
 	task, err := u.Submit(t.Context(), tasks.Task{Program: u.program, Call: "Await"})
 	u.must(err)
@@ -53,6 +56,7 @@ func TestCancelEndsTheContext(t *testing.T) {
 }
 
 func TestTimeoutEndsTheContext(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, contexts)
 	info := u.run(tasks.Task{Call: "Await", Timeout: time.Second})
 	u.expectFailure(info, "timeout", "")
@@ -63,6 +67,7 @@ func TestTimeoutEndsTheContext(t *testing.T) {
 }
 
 func TestCellGetsNoContext(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, contexts)
 	info := u.run(tasks.Task{Source: "import \"context\"\nfunc F(ctx context.Context, n int) int { return n }", Call: "F", Inputs: encode(1)})
 	u.expectFailure(info, "compile", "F takes a context.Context, which farm gives only to programs")

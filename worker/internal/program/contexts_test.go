@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/gobuild"
 	"farm/tasks"
 )
@@ -28,6 +29,7 @@ func (m *machine) step(n int, areNew bool, processes map[string]bool) (stderr st
 }
 
 func TestContextsKeepTheirOwnProcesses(t *testing.T) {
+	tier.Nightly(t)
 	const namespaces = 6
 	for name, c := range map[string]struct {
 		places   int

@@ -50,16 +50,19 @@ func (w *loggingMethods) Kill() {
 }
 
 func TestGeneratedStretchesOfMethods(t *testing.T) {
+	tier.Gate(t)
 	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}, 1, 200)
 }
 
 func TestGeneratedStretchesWithoutKeepers(t *testing.T) {
+	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}
 	w.executor.SetPlaces(0, 0, 1<<30)
 	drafttest.Run(t, w, 1, 200)
 }
 
 func TestStretchesOfAnEarlierProgram(t *testing.T) {
+	tier.Nightly(t)
 	if !tier.IsNightly {
 		t.Skip("it compiles the runtime of a release")
 	}
@@ -69,6 +72,7 @@ func TestStretchesOfAnEarlierProgram(t *testing.T) {
 
 // The pool has one place for a keeper, and room for fewer processes than the loop has namespaces.
 func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
+	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	w.executor.SetPlaces(1, 0, 1<<30)
 	run := func(name string, count int) *api.Complete { // the first task is an ordinary one
@@ -107,6 +111,7 @@ func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
 
 // The worker need not have the variables of a stretch that begins in a new process.
 func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
+	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	run := func(name string, count uint64, load *api.Load) *api.Complete {
 		place := &api.StepPlace{Stretch: 1, Draft: count}
@@ -132,6 +137,7 @@ func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 
 // This worker has no limit for drafts, so only the first call of a stretch measures its process.
 func TestKeeperCollectsOnlyOnRequest(t *testing.T) {
+	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	w.Run(&api.Assign{Task: "first", Namespace: "a", Epoch: 1, Load: &api.Load{}}, drafttest.Usual, "x")
 	var collections []string

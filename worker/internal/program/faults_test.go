@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/worker/internal/workdir"
 )
 
@@ -23,6 +24,7 @@ func (m *machine) wantFault(ending api.Ending, cause string) {
 }
 
 func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	pid := m.hold("a1")
 	folder, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
@@ -43,6 +45,7 @@ func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
 
 // A waiting process would otherwise count as an attempt that is about to free space.
 func TestWarmProcessGivesWayOnAFullDisk(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	pid := m.warm("a")
 	err := m.dir.WithSpace(t.Context(), nil, func() error { return syscall.ENOSPC })

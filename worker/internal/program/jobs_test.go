@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestCacheServesOnlyItsJobAndArguments(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for seed := range seeds.Range(1, 3) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -33,6 +35,7 @@ func TestCacheServesOnlyItsJobAndArguments(t *testing.T) {
 }
 
 func TestStackFollowsMemory(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	info := u.run(tasks.Task{Call: "Descend", Inputs: encode(80_000), Memory: 256 << 20})
 	if got := fmt.Sprintf("%s", info.Results); got != "[80000]" {

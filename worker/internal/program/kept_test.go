@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -61,6 +62,7 @@ func (m model) call(method, notice string) {
 }
 
 func TestMethodKeepsTheTypesOfCells(t *testing.T) {
+	tier.Nightly(t)
 	m := newModel(t, forcesOfCell, totalOfCell, seriesOfCell)
 	m.call("Step", "")
 	m.cell(`[]int{total(), count(), Marks["a"].Len(), Raw.Len()}`, "[11,2,2,1]")
@@ -73,6 +75,7 @@ func TestMethodKeepsTheTypesOfCells(t *testing.T) {
 }
 
 func TestMethodNamesTheInterfaceThatItReplaces(t *testing.T) {
+	tier.Nightly(t)
 	m := newModel(t, forcesOfCell, totalOfCell)
 	m.call("Step", "")
 	info := m.try("AddDrag")
@@ -87,6 +90,7 @@ func TestMethodNamesTheInterfaceThatItReplaces(t *testing.T) {
 }
 
 func TestMethodNamesTheGenericTypeThatItReplaces(t *testing.T) {
+	tier.Nightly(t)
 	m := newModel(t, forcesOfCell, "type Series[T any] struct{ Values []float32 }; Heights := Series[float32]{[]float32{5}}")
 	m.call("Step", "the type Series_uint8, which has no methods, because the namespace's Series[uint8] cannot hold")
 	m.cell("func (s Series_uint8) Len() int { return len(s.Values) }; Raw.Len()", "1")
@@ -95,6 +99,7 @@ func TestMethodNamesTheGenericTypeThatItReplaces(t *testing.T) {
 }
 
 func TestOtherRefusalBlamesNoKeptType(t *testing.T) {
+	tier.Nightly(t)
 	m := newModel(t, forcesOfCell, totalOfCell, seriesOfCell, "func Marks() {}")
 	info := m.try("Step")
 	m.expectFailure(info, "compile", "already uses the name of the field Marks")
@@ -104,6 +109,7 @@ func TestOtherRefusalBlamesNoKeptType(t *testing.T) {
 }
 
 func TestNarrowGenericTypeCostsNoInterface(t *testing.T) {
+	tier.Nightly(t)
 	m := newModel(t, forcesOfCell, totalOfCell, "type Series[T ~float32] struct{ Values []T }")
 	m.call("Step", "the type Series_uint8, which has no methods")
 	m.cell("total()", "11")

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -73,6 +74,7 @@ func (b inboxes) loop(words string, storeEvery, timeout time.Duration) (results 
 }
 
 func TestLettersEqualSingleMessages(t *testing.T) {
+	tier.Nightly(t)
 	const words = "a b change c change other:d e vote f file file g change h other:i other:j"
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		want, err := b.loop(words, 0, 0)
@@ -88,6 +90,7 @@ func TestLettersEqualSingleMessages(t *testing.T) {
 }
 
 func TestEachLetterHasItsOwnOutput(t *testing.T) {
+	tier.Nightly(t)
 	const words = "other:a other:print other:print other:flood other:print other:lines other:lines other:lines other:lines other:print"
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		want, err := b.loop(words, 0, 0)
@@ -100,6 +103,7 @@ func TestEachLetterHasItsOwnOutput(t *testing.T) {
 }
 
 func TestEachLetterHasItsOwnSubtasks(t *testing.T) {
+	tier.Nightly(t)
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		got, err := b.loop("other:many other:many other:many", time.Hour, 0)
 		b.must(err)
@@ -110,6 +114,7 @@ func TestEachLetterHasItsOwnSubtasks(t *testing.T) {
 }
 
 func TestFailureNamesItsLetter(t *testing.T) {
+	tier.Nightly(t)
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		for word, want := range map[string]string{"panic": "on purpose", "exit": "exit"} {
 			_, err := b.loop("a b other:"+word+" c", time.Hour, 0)
@@ -122,6 +127,7 @@ func TestFailureNamesItsLetter(t *testing.T) {
 
 // On a slow machine, the timeout can end an earlier call. The test then tries a longer one.
 func TestTimeoutNamesItsLetter(t *testing.T) {
+	tier.Nightly(t)
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		var err error
 		for timeout := 250 * time.Millisecond; timeout < 2*time.Minute; timeout *= 4 {

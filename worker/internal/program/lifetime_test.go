@@ -22,6 +22,7 @@ import (
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/dev/tier"
 	"farm/internal/leaderstream"
 	"farm/internal/resources/offer"
 	"farm/internal/run/agent"
@@ -248,6 +249,7 @@ func (m *machine) awaitDeath(pid int) {
 }
 
 func TestDrainingWaitsForACall(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, time.Hour)
 	idle, pid := m.warm("a"), m.hold("held")
 	m.drain()
@@ -259,6 +261,7 @@ func TestDrainingWaitsForACall(t *testing.T) {
 }
 
 func TestCallThatOutlastsDrainingIsReturned(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	pid := m.hold("held")
 	m.drain()
@@ -270,6 +273,7 @@ func TestCallThatOutlastsDrainingIsReturned(t *testing.T) {
 
 // The farm can be patient with a silent worker only if the call continues there.
 func TestCallOutlivesTheConnection(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	pid := m.hold("held")
 	m.leader.down <- nil
@@ -285,6 +289,7 @@ func TestCallOutlivesTheConnection(t *testing.T) {
 }
 
 func TestIdleProcessExpires(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	begun, pid := time.Now(), m.warm("a")
 	m.executor.Tick(begun.Add(program.IdleTime))
@@ -298,6 +303,7 @@ func TestIdleProcessExpires(t *testing.T) {
 
 // Each token needs a process of its own. Nothing but the bound ends one that waits.
 func TestPoolIsBounded(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	var pids []int
 	for i := range program.IdlePerSlot + 1 {
@@ -315,6 +321,7 @@ func TestPoolIsBounded(t *testing.T) {
 }
 
 func TestCheckOfSourceThatGivesNoAnswer(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	submit := &api.Work{Call: "Submit", Inputs: [][]byte{[]byte(`{"Source": "1"}`)}}
 	ended := func(in *api.FromWorker) bool { return len(in.Returns)+len(in.Completes) > 0 }
@@ -333,6 +340,7 @@ func TestCheckOfSourceThatGivesNoAnswer(t *testing.T) {
 }
 
 func TestOpenFilesOfAProcessAreCounted(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	m.warm("a")
 	before := openFiles(t)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/gobuild"
 	"farm/internal/run/program/protocol"
 	"farm/internal/taskopts"
@@ -27,6 +28,7 @@ type mailOrder struct {
 
 // In an idle process, the monitor of the runtime would wake by itself only after a minute.
 func TestTightLoopIsPreemptedWithOneProcessor(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, offices)
 	task := u.program.Method("Office.Spin")
 	task.Namespace, task.CPUs, task.Timeout = "spin"+tasks.NewID(), 1, 45*time.Second
@@ -57,6 +59,7 @@ func (m *machine) send(task, subtaskBase string, mailing mailOrder) *api.Complet
 }
 
 func TestProgramKnowsTheIDsOfItsMessages(t *testing.T) {
+	tier.Nightly(t)
 	m := startOffices(t, (*gobuild.Package).Build)
 	check := func(task, base string, mailing mailOrder) {
 		mailing.To, mailing.Call = "a", "f"
@@ -77,6 +80,7 @@ func TestProgramKnowsTheIDsOfItsMessages(t *testing.T) {
 }
 
 func TestMethodDoesNotPassARefusedMessage(t *testing.T) {
+	tier.Nightly(t)
 	m := startOffices(t, (*gobuild.Package).Build)
 	for want, mailing := range map[string]mailOrder{
 		"needs the names":            {Call: "f", Count: 1},

@@ -67,6 +67,7 @@ func (m *machine) visit(name string, isNew bool) (p objects.Place) {
 }
 
 func TestNewObjectsNeedOneBinding(t *testing.T) {
+	tier.Nightly(t)
 	m := startBoxes(t, (*gobuild.Package).Build)
 	for _, name := range []string{"a", "b", "c"} {
 		m.visit(name, true)
@@ -77,6 +78,7 @@ func TestNewObjectsNeedOneBinding(t *testing.T) {
 }
 
 func TestForgottenNamespaceLeavesItsProcess(t *testing.T) {
+	tier.Nightly(t)
 	m := startBoxes(t, (*gobuild.Package).Build)
 	first := m.visit("a", true)
 	m.say(&api.Instruction{Do: &api.Instruction_Forget{Forget: "a"}})
@@ -90,6 +92,7 @@ func TestForgottenNamespaceLeavesItsProcess(t *testing.T) {
 }
 
 func TestDeployedProgramOfAnEarlierRelease(t *testing.T) {
+	tier.Nightly(t)
 	if !tier.IsNightly {
 		t.Skip("it compiles the runtime of a release")
 	}
@@ -106,6 +109,7 @@ func TestDeployedProgramOfAnEarlierRelease(t *testing.T) {
 }
 
 func TestCallNamesAMessageWithOtherCode(t *testing.T) {
+	tier.Nightly(t)
 	m := startBoxes(t, (*gobuild.Package).Build)
 	m.adjust = func(a *api.Assign) { a.Namespace, a.Load, a.OtherCode = "a", &api.Load{}, "tick/7" }
 	m.assign("t", &api.Work{Call: "Box.Visit"})
@@ -116,6 +120,7 @@ func TestCallNamesAMessageWithOtherCode(t *testing.T) {
 }
 
 func TestValueThatDoesNotFitNamesTheRemedyForOldCode(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, boxes)
 	task := u.program.Method("Box.Visit")
 	task.Namespace, task.ID = tasks.NewID(), tasks.NewID()

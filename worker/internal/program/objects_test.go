@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/embedded"
+	"farm/internal/dev/tier"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/work/feature"
 	"farm/tasks"
@@ -99,6 +100,7 @@ func awaitEnd(t *testing.T, pid int) {
 }
 
 func TestObjectsShareAProcessAndKeepTheirCaches(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, boxes).deploy(tasks.Deployment{})
 	process := d.place("tally", "Tally.Count").Process
 	for round := 1; round <= 2; round++ {
@@ -126,6 +128,7 @@ func TestObjectsShareAProcessAndKeepTheirCaches(t *testing.T) {
 }
 
 func TestObjectDeclaresOnlyItsOwnTypes(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, boxes).deploy(tasks.Deployment{})
 	for _, c := range []struct{ name, change string }{{"first", "any"}, {"plain", "add"}, {"second", "any"}} {
 		d.must(d.do(c.name, objects.Step{Change: c.change}).Err())
@@ -138,6 +141,7 @@ func TestObjectDeclaresOnlyItsOwnTypes(t *testing.T) {
 }
 
 func TestObjectCannotChangeAnother(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, boxes).deploy(tasks.Deployment{})
 	d.must(d.do("victim", objects.Step{Change: "resize", N: 300 << 10}).Err()) // the tracker follows so large a field
 	want := d.do("victim", objects.Step{Change: "leak"}).Value
@@ -159,6 +163,7 @@ func TestObjectCannotChangeAnother(t *testing.T) {
 
 // A warning about the stored fields can be the reason of the failure.
 func TestFailedCallShowsWarnings(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, boxes).deploy(tasks.Deployment{})
 	d.must(d.finish(d.task("lazy", "Lazy.First")).Err())
 	d.finish(d.task("lazy", "Lazy.Crash"))
@@ -169,6 +174,7 @@ func TestFailedCallShowsWarnings(t *testing.T) {
 }
 
 func TestFailureIsChargedOnlyToItsCall(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, boxes).deploy(tasks.Deployment{Memory: 96 << 20})
 	slow := d.task("bad", "Box.Sleep")
 	slow.Timeout = 100 * time.Millisecond
@@ -196,6 +202,7 @@ func TestFailureIsChargedOnlyToItsCall(t *testing.T) {
 
 // The caches of all objects together need twice the memory of a call.
 func TestCachesOfOtherObjectsAreEvicted(t *testing.T) {
+	tier.Nightly(t)
 	const count = 64
 	d := use(t, boxes).deploy(tasks.Deployment{Memory: 256 << 20})
 	process := d.place("0", "Box.Cache", 8).Process
@@ -229,6 +236,7 @@ func onWorker(t *testing.T, cacheBytes int64) user {
 }
 
 func TestLeastRecentlyUsedObjectLeaves(t *testing.T) {
+	tier.Nightly(t)
 	const count = 40 // the agent keeps them all, but the process does not
 	d := onWorker(t, 128<<10).deploy(tasks.Deployment{})
 	process := d.place("cold", "Box.Visit").Process
@@ -241,6 +249,7 @@ func TestLeastRecentlyUsedObjectLeaves(t *testing.T) {
 
 // Several clients call their own namespaces at the same time, so the objects move between the processes.
 func TestObjectsEqualPlainValues(t *testing.T) {
+	tier.Nightly(t)
 	for seed, cacheBytes := range []int64{0, 48 << 10} {
 		d := onWorker(t, cacheBytes).deploy(tasks.Deployment{})
 		var clients sync.WaitGroup

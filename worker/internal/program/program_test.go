@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/tasks"
@@ -40,6 +41,7 @@ func (u user) expectFailure(info *tasks.Info, kind, text string) {
 }
 
 func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	token, _, err := u.CreateToken(t.Context(), tasks.TokenOptions{Name: "other" + tasks.NewID(), Role: "admin"})
 	u.must(err)
@@ -65,6 +67,7 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 }
 
 func TestReplacedGrantGetsANewProcess(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	task := tasks.Task{Grants: []string{"read:data"}}
 	first := u.process(task)
@@ -77,6 +80,7 @@ func TestReplacedGrantGetsANewProcess(t *testing.T) {
 }
 
 func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	first := u.process(tasks.Task{})
 	u.must(syscall.Kill(pidOf(first), syscall.SIGKILL))
@@ -89,6 +93,7 @@ func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 }
 
 func TestProcessThatComputesInThePoolEnds(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	own := map[string][]byte{"computes": nil}
 	idle := u.process(tasks.Task{})
@@ -103,6 +108,7 @@ func TestProcessThatComputesInThePoolEnds(t *testing.T) {
 }
 
 func TestRemainsDoNotOutlastATaskWithoutAJob(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for _, what := range []string{"goroutine", "file", "memory"} {
 		if before := u.texts(tasks.Task{Call: "Leave", Inputs: encode(what)})[0]; u.process(tasks.Task{}) == before {
@@ -116,6 +122,7 @@ func TestRemainsDoNotOutlastATaskWithoutAJob(t *testing.T) {
 }
 
 func TestEachInputStartsInTheSameFolder(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for want, task := range map[string]tasks.Task{
 		"":         {Inputs: encode("create", "", "temp", "create", "temp")},
@@ -135,6 +142,7 @@ func TestEachInputStartsInTheSameFolder(t *testing.T) {
 }
 
 func TestTaskNamesAFileThatItLoses(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for inputs, want := range map[string]string{"": "", "temp,remove,chdir": "", "change": "d/f", "change,,": "d/f", ",change": "d/f"} {
 		task := tasks.Task{Call: "Soil", Files: map[string][]byte{"d/f": []byte("x")}}
@@ -151,6 +159,7 @@ func TestTaskNamesAFileThatItLoses(t *testing.T) {
 }
 
 func TestFunctionMain(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	main := func(args ...string) *tasks.Info { return u.run(tasks.Task{Argv: args}) }
 	a, b := main("a", "b c", ""), main("a", "b c", "")
@@ -179,6 +188,7 @@ func TestFunctionMain(t *testing.T) {
 }
 
 func TestStart(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	start := func(how string) tasks.Task {
 		return tasks.Task{Call: "Square", Inputs: encode(3), Files: map[string][]byte{"init": []byte(how)}, Args: map[string]string{"a": "value"}}
@@ -196,6 +206,7 @@ func TestStart(t *testing.T) {
 }
 
 func TestCancelEndsTheProcess(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	before := u.process(tasks.Task{})
 	task, err := u.Submit(t.Context(), tasks.Task{Program: u.program, Call: "Wait"})
@@ -216,6 +227,7 @@ func TestCancelEndsTheProcess(t *testing.T) {
 }
 
 func TestCheckpoints(t *testing.T) {
+	tier.Gate(t)
 	u := use(t, sample)
 	if got := u.texts(tasks.Task{Call: "Resume", Inputs: encode(7, 8), Retries: 4, Backoff: -1}); !slices.Equal(got, []string{"7 {2 NaN} 5", "8 {2 NaN} 5"}) {
 		t.Error(got)
@@ -223,6 +235,7 @@ func TestCheckpoints(t *testing.T) {
 }
 
 func TestMemory(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	touch := func(n int) *tasks.Info { return u.run(tasks.Task{Call: "Touch", Inputs: encode(n), Memory: 64 << 20}) }
 	if info := touch(40); info.Err() != nil || info.Usage.PeakMemory < 40<<20 || info.Usage.CPU <= 0 {
@@ -234,6 +247,7 @@ func TestMemory(t *testing.T) {
 }
 
 func TestResultOfAnotherTask(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	id := u.run(tasks.Task{Source: "6*7"}).ID
 	info := u.run(tasks.Task{Call: "After", Inputs: encode(id, "other"), After: []string{id}})
@@ -244,6 +258,7 @@ func TestResultOfAnotherTask(t *testing.T) {
 }
 
 func TestSubtaskWithOptions(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	parent := u.run(tasks.Task{Call: "SubmitOnce"})
 	u.must(parent.Err())
@@ -255,6 +270,7 @@ func TestSubtaskWithOptions(t *testing.T) {
 }
 
 func TestSubtasks(t *testing.T) {
+	tier.Gate(t)
 	u := use(t, sample)
 	submit := func(task string) *tasks.Info {
 		return u.run(tasks.Task{Call: "Submit", Inputs: []json.RawMessage{[]byte(task)}, Grants: []string{"read:data"}, Files: map[string][]byte{"f": []byte("x")}})
@@ -298,6 +314,7 @@ func response(number uint64, results ...protocol.Result) []byte {
 
 // The real response follows the forged one, and must not become the result of the next task.
 func TestSurplusResponseHarmsNoLaterTask(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	own := map[string][]byte{"surplus": nil}
 	u.must(u.run(tasks.Task{Call: "Forge", Files: own, Inputs: encode([]any{protocol.FrameResponse, response(1, one), 1})}).Err())
@@ -307,6 +324,7 @@ func TestSurplusResponseHarmsNoLaterTask(t *testing.T) {
 }
 
 func TestNonsenseFailsOnlyItsTask(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	own := map[string][]byte{"nonsense": nil} // each case gets a new process
 	for name, frame := range map[string][]any{
@@ -341,6 +359,7 @@ func TestNonsenseFailsOnlyItsTask(t *testing.T) {
 
 // A program can describe only the fields of farm.Task.
 func TestForgedSubtaskGetsNoRights(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	id := tasks.NewID()
 	forged := fmt.Sprintf(`{"ID": %q, "Call": "Square", "Inputs": ["2"], "Kind": "command", "Grants": ["read:data"], "Needs": ["grant:read:data"], "Argv": ["true"]}`, id)
@@ -381,6 +400,7 @@ func BenchmarkComputeBound(b *testing.B) {
 }
 
 func TestFilesAtHomeAreReportedOnce(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for _, c := range [][2]string{{".settings", ""}, {"result", "$HOME/result"}, {"", ""}} {
 		if info := u.run(tasks.Task{Call: "WriteAtHome", Inputs: encode(c[0])}); info.Err() != nil || info.Discarded != c[1] {

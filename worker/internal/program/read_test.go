@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -64,6 +65,7 @@ func (d deployed) expectRefusal(t tasks.Task, want error) {
 }
 
 func TestReadThatWritesLeavesNoTrace(t *testing.T) {
+	tier.Gate(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, size := range shelfSizes {
 		name := fmt.Sprint(size)
@@ -93,6 +95,7 @@ func TestReadThatWritesLeavesNoTrace(t *testing.T) {
 
 // The oracle is a counter. Removals let an object reach the same version with another value.
 func TestReadsFollowEveryKindOfChange(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	random, ns := rand.New(rand.NewPCG(1, 2)), d.Namespace(d.prefix+"a")
 	for life := range 6 {
@@ -113,6 +116,7 @@ func TestReadsFollowEveryKindOfChange(t *testing.T) {
 }
 
 func TestReadsBesideCallsAreLinearizable(t *testing.T) {
+	tier.Gate(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, size := range shelfSizes {
 		const calls = 20
@@ -150,6 +154,7 @@ func TestReadsBesideCallsAreLinearizable(t *testing.T) {
 }
 
 func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	d.put("a", 1)
 	d.put("b", 1)
@@ -194,6 +199,7 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 
 // The count Looks would begin again if the read decoded the object.
 func TestReadAfterAChangeUsesTheFieldsOfTheCall(t *testing.T) {
+	tier.Gate(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, size := range []int{2 * kinds.TinyObjectBytes, kinds.SmallObjectBytes * 3 / 4, 2 * kinds.SmallObjectBytes} {
 		name := fmt.Sprint(size)
@@ -207,6 +213,7 @@ func TestReadAfterAChangeUsesTheFieldsOfTheCall(t *testing.T) {
 }
 
 func TestChangeEmptiesTheCacheOfReads(t *testing.T) {
+	tier.Gate(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, receiver := range []string{"Tally", "Ledger"} {
 		for size := 2 * kinds.TinyObjectBytes; size < 2*kinds.TinyObjectBytes+4; size++ {
@@ -236,6 +243,7 @@ func (d deployed) awaitReadProblem(text string) {
 
 // The reads of a large object run one at a time, so each one needs the end of the one before.
 func TestAbandonedReadsEndAndAreAProblem(t *testing.T) {
+	tier.Gate(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	d.put("a", 2*kinds.SmallObjectBytes)
 	hang := d.task("a", "Shelf.Do", "hang")
@@ -262,6 +270,7 @@ func TestAbandonedReadsEndAndAreAProblem(t *testing.T) {
 
 // Each caller leaves before the cache is full, and comes back at once with another argument.
 func TestImpatientCallersFillACache(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, size := range []int{8, 2 * kinds.SmallObjectBytes} {
 		name := fmt.Sprint(size)
@@ -288,6 +297,7 @@ func TestImpatientCallersFillACache(t *testing.T) {
 }
 
 func TestReadsWithoutAWorkerAreAProblem(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	only := d.finish(d.task("a", "Shelf.Put", 1)).Worker
 	drain := func(undo bool) {
@@ -303,6 +313,7 @@ func TestReadsWithoutAWorkerAreAProblem(t *testing.T) {
 }
 
 func TestLimitsOfARead(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, shelves).deploy(tasks.Deployment{CPUs: 1, Memory: 256 << 20})
 	d.put("a", 1)
 	d.expectRefusal(d.task("a", "Shelf.Put", 1), tasks.ErrConflict)
@@ -326,6 +337,7 @@ func TestLimitsOfARead(t *testing.T) {
 
 // The conversion of a field is no change, and the next call must still store it.
 func TestReadConvertsTheFieldsOfAnEarlierVersion(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, size := range shelfSizes {
 		d.put(fmt.Sprint(size), size)

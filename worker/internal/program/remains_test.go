@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 	"farm/worker/internal/program"
 )
@@ -93,6 +94,7 @@ func (j *job) generated(random *rand.Rand, choices ...string) (inputs []string, 
 }
 
 func TestRemainsLastExactlyAsLongAsTheJob(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	var processes []string
 	for seed := range seeds.Range(1, 4) {
@@ -113,6 +115,7 @@ func TestRemainsLastExactlyAsLongAsTheJob(t *testing.T) {
 }
 
 func TestLingeringGoroutineGivesNoInputItsFiles(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	for seed := range seeds.Range(1, 4) {
 		inputs, results := m.newJob(0).generated(rand.New(rand.NewPCG(seed, 0)), "linger", "linger", "stray-file", "create", "database")
@@ -125,6 +128,7 @@ func TestLingeringGoroutineGivesNoInputItsFiles(t *testing.T) {
 }
 
 func TestLingeringGoroutineActsForNoOtherInput(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	for step, subtasks := range map[string]int{"submit stray-submit": 1, "submit stray-file": 1, "stray-panic": 0} {
 		j := m.newJob(0)
@@ -146,6 +150,7 @@ func TestLingeringGoroutineActsForNoOtherInput(t *testing.T) {
 }
 
 func TestOutputBesideALingeringGoroutineIsMarked(t *testing.T) {
+	tier.Nightly(t)
 	j := startMachine(t, 0).newJob(0)
 	for _, c := range []struct {
 		steps  string
@@ -159,6 +164,7 @@ func TestOutputBesideALingeringGoroutineIsMarked(t *testing.T) {
 }
 
 func TestRemainsThatEndAProcess(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	for _, c := range []struct {
 		steps            string
@@ -179,6 +185,7 @@ func TestRemainsThatEndAProcess(t *testing.T) {
 
 // Each call finds exactly what it would find as the first call of a process: its own files, and a cache that is filled once.
 func TestCallFindsTheTemporaryFilesOfANewProcess(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	want := map[string]int{"temp": 1, "cache": 1, "temp cache": 2}
 	j := m.newJob(0)
@@ -195,6 +202,7 @@ func TestCallFindsTheTemporaryFilesOfANewProcess(t *testing.T) {
 }
 
 func TestCallFindsOnlyItsOwnTemporaryFilesAndThoseOfInit(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	task := tasks.Task{Call: "Steps", Inputs: encode("temp", "temp", "temp"), Files: map[string][]byte{"init": []byte("temp")}}
 	for _, result := range u.run(task).Results {
@@ -205,6 +213,7 @@ func TestCallFindsOnlyItsOwnTemporaryFilesAndThoseOfInit(t *testing.T) {
 }
 
 func TestFilesOfInitLast(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for how, want := range map[string]seen{"temp": {files: "init new", temporary: 1}, "file": {files: "init new of-init"}} {
 		task := tasks.Task{Call: "Steps", Inputs: encode("create", "create"), Files: map[string][]byte{"init": []byte(how)}}
@@ -218,6 +227,7 @@ func TestFilesOfInitLast(t *testing.T) {
 }
 
 func TestRemainsFailNoLaterInput(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	j := m.newJob(200 << 20)
 	first := j.steps("memory")[0]
@@ -239,6 +249,7 @@ func TestRemainsFailNoLaterInput(t *testing.T) {
 }
 
 func TestTemporaryFilesEndWithTheirProcess(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	for name, end := range map[string]func(j *job, pid int){
 		"killed": func(_ *job, pid int) { m.must(syscall.Kill(pid, syscall.SIGKILL)) },
@@ -273,6 +284,7 @@ func exists(path string) bool {
 
 // The leader sends the description of a job again after its end, and the worker takes that for another job.
 func TestJobThatHasEndedLeavesNoProcess(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	run, results := u.mapAll(tasks.Map{Call: "Refuse"}, encode(1))
 	_, err := u.JobHandle(run.ID).Wait(t.Context())

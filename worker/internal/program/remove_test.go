@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestMethodRemovesItsNamespace(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	for _, prefix := range []string{"plain" + tasks.NewID(), u.deploy(tasks.Deployment{}).prefix} {
 		isDeployed := !strings.HasPrefix(prefix, "plain")
@@ -55,6 +57,7 @@ func TestMethodRemovesItsNamespace(t *testing.T) {
 }
 
 func TestTimerOfOneObjectCannotActForAnother(t *testing.T) {
+	tier.Nightly(t)
 	d := use(t, sample).deploy(tasks.Deployment{})
 	d.must(d.finish(d.task("b", "Session.Use")).Err())
 	for i, removes := range []bool{true, false} {
@@ -69,6 +72,7 @@ func TestTimerOfOneObjectCannotActForAnother(t *testing.T) {
 }
 
 func TestCallBehindARemovalGoesBack(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	m.adjust = func(a *api.Assign) { a.Namespace, a.Load = "a", &api.Load{} }
 	m.assign("t1", &api.Work{Call: "Session.End", Inputs: [][]byte{[]byte("false")}})

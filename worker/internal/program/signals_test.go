@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 )
 
 // signalWitness does to the witness what a signal to all processes does.
@@ -31,6 +32,7 @@ func (m *machine) wantReturn() {
 }
 
 func TestProgramThatCatchesTheSignalIsReturned(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachineWith(t, time.Hour, time.Hour)
 	pid := m.holdIn("function", &api.Work{Call: "Catch"})
 	m.signalWitness(syscall.SIGTERM)
@@ -47,6 +49,7 @@ func TestProgramThatCatchesTheSignalIsReturned(t *testing.T) {
 }
 
 func TestHarmlessSignalDoesNotHideTheNextOne(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachineWith(t, time.Hour, time.Hour)
 	pid := m.holdIn("main", &api.Work{Argv: []string{"catch"}})
 	m.signalWitness(syscall.SIGUSR2)
@@ -57,6 +60,7 @@ func TestHarmlessSignalDoesNotHideTheNextOne(t *testing.T) {
 }
 
 func TestProgramKilledBeforeItsWorkerIsReturned(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachineWith(t, time.Hour, time.Hour)
 	pid := m.hold("held")
 	m.must(syscall.Kill(pid, syscall.SIGKILL))
@@ -66,6 +70,7 @@ func TestProgramKilledBeforeItsWorkerIsReturned(t *testing.T) {
 }
 
 func TestUndisturbedProgramCounts(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, time.Hour)
 	pid := m.holdIn("catches another signal", &api.Work{Call: "Catch"})
 	m.signalWitness(syscall.SIGHUP)
@@ -87,6 +92,7 @@ func TestUndisturbedProgramCounts(t *testing.T) {
 
 // A process can remember a signal, as the context of signal.NotifyContext does.
 func TestWarmProcessIsReplacedAfterASignal(t *testing.T) {
+	tier.Nightly(t)
 	m := startMachine(t, 0)
 	first := m.warm("a1")
 	m.signalWitness(syscall.SIGHUP)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/gobuild"
 	"farm/tasks"
 )
@@ -38,6 +39,7 @@ func (m *machine) awaitRunning(n int) {
 }
 
 func TestOnlyWaitingCallsGetFurtherProcesses(t *testing.T) {
+	tier.Nightly(t)
 	const calls = 6
 	m := startBoxes(t, (*gobuild.Package).Build)
 	m.assignInSlots("Box.Sleep", calls)
@@ -61,6 +63,7 @@ func TestOnlyWaitingCallsGetFurtherProcesses(t *testing.T) {
 }
 
 func TestWaitingCallsStayWithinTheMemory(t *testing.T) {
+	tier.Nightly(t)
 	const fitting = 3 // into half of 1 GiB
 	m := startBoxes(t, (*gobuild.Package).Build)
 	m.assignInSlots("Box.SleepOn", 2*fitting)
@@ -75,6 +78,7 @@ func TestWaitingCallsStayWithinTheMemory(t *testing.T) {
 }
 
 func TestLargeCallLeavesTheSlotsToOtherMethods(t *testing.T) {
+	tier.Nightly(t)
 	const calls = 10
 	m := startBoxes(t, (*gobuild.Package).Build)
 	m.assignInSlots("Box.Litter", 1)
@@ -84,6 +88,7 @@ func TestLargeCallLeavesTheSlotsToOtherMethods(t *testing.T) {
 }
 
 func TestFullSlotsStopNoOtherDeployment(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, boxes)
 	status, err := u.Status(t.Context())
 	u.must(err)

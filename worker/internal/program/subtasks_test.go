@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -59,6 +60,7 @@ var submissions = []submission{
 }
 
 func TestConformanceOfSubtasks(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, both)
 	for _, c := range submissions {
 		input := fmt.Sprintf("[%s, %s, %d, %q]", c.task, cmp.Or(c.needs, "{}"), max(c.times, 1), c.spoil)

@@ -3,11 +3,13 @@ package program_test
 import (
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 // The namespace grows to twice the memory of its calls.
 func TestNamespaceExplainsTheMemoryOfItsProcess(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	call := func(method string, args ...any) *tasks.Info {
 		task := u.program.Method(method, args...)
@@ -37,6 +39,7 @@ func TestNamespaceExplainsTheMemoryOfItsProcess(t *testing.T) {
 }
 
 func TestStoringTakesNothingFromTheMemoryOfAMethod(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	call := func(namespace, method string, arg int) *tasks.Info {
 		task := u.program.Method(method, arg)
@@ -58,6 +61,7 @@ func TestStoringTakesNothingFromTheMemoryOfAMethod(t *testing.T) {
 }
 
 func TestProcessKeepsItsCacheWhileTheNamespaceShrinksALittle(t *testing.T) {
+	tier.Nightly(t)
 	u := use(t, sample)
 	task := u.program.Method("Backlog.Take")
 	task.Namespace = "backlog"

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -76,6 +77,7 @@ func (o order) wantError(info *tasks.Info, want string) {
 }
 
 func TestRepliesReachTheirSender(t *testing.T) {
+	tier.Nightly(t)
 	eachOrder(t, func(o order) {
 		for _, size := range []int{1, 200 << 10, 2 << 20} { // with JSON, without it, and in chunks
 			o.wantReply(o.sent("Order.Place", size, 0, 0), fmt.Sprintf("%d of %[1]d, <nil>", size))
@@ -105,6 +107,7 @@ func TestRepliesReachTheirSender(t *testing.T) {
 }
 
 func TestNamedTimersEnd(t *testing.T) {
+	tier.Nightly(t)
 	eachOrder(t, func(o order) {
 		replaced := o.sent("Order.Extend", time.Hour)
 		if replaced.Timer != "expiry" {
@@ -124,6 +127,7 @@ func TestNamedTimersEnd(t *testing.T) {
 }
 
 func TestMisfitFailsItsSender(t *testing.T) {
+	tier.Nightly(t)
 	other := use(t, sample).deploy(tasks.Deployment{})
 	eachOrder(t, func(o order) {
 		for _, asJSON := range []bool{false, true} {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -26,6 +27,7 @@ func Where(n int) string {
 `
 
 func TestOnlyAutomaticBatchesYield(t *testing.T) {
+	tier.Gate(t)
 	u := use(t, func() (*tasks.Program, error) {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(slowInput), 0o600); err != nil {

@@ -17,6 +17,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // generatedTypes returns the source of the structs T0, T1 and so on, with few names, so that these often collide.
@@ -131,6 +133,7 @@ func predicted[T comparable](fields []Field[T], isStruct func(T) bool) (members 
 
 // Only a compiler can make structs with unexported, embedded and recursive fields, so the test runs a program.
 func TestGeneratedStructsHaveTheFieldsOfEncodingJSON(t *testing.T) {
+	tier.Gate(t)
 	const count = 400
 	declarations := generatedTypes(rand.New(rand.NewPCG(1, 2)), count)
 	path := filepath.Join(t.TempDir(), "main.go")

@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
 
 // The test generates histories of edits as Go source, because reflection cannot make named types. The program in
 // testdata/oracle checks each version, and then decodes a filled value of each earlier version into it.
 func TestCheckAgreesWithTheDecoder(t *testing.T) {
+	tier.Gate(t)
 	const historiesOfAProgram = 12 // each receiver searches all linked types
 	for batch := range slices.Chunk(slices.Collect(seeds.Range(12, 96)), historiesOfAProgram) {
 		var h histories

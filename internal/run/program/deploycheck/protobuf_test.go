@@ -16,6 +16,7 @@ import (
 
 // The check and the decoder agree with protobuf about the edits in testdata/messages/edits.txt.
 func TestEditsOfMessages(t *testing.T) {
+	tier.Nightly(t)
 	if !tier.IsNightly {
 		t.Skip("compiles generated code")
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // testCache is the cache of all tests. With one GOROOT, the go command indexes the standard library once.
@@ -156,6 +158,7 @@ func main() {
 }
 
 func TestSameSourceGivesSameBytes(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	first := awkward.write(t, t.TempDir())
 	before := readTree(t, first)
@@ -191,6 +194,7 @@ func TestSameSourceGivesSameBytes(t *testing.T) {
 }
 
 func TestNoChangeIsMissed(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	dir := awkward.write(t, t.TempDir())
 	app := filepath.Join(dir, "internal/app")
@@ -230,6 +234,7 @@ func TestNoChangeIsMissed(t *testing.T) {
 }
 
 func TestLayoutsOfModules(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const (
 		lib     = "package lib\n\nimport \"farm\"\n\nfunc Word() string { return \"ran\" + farm.Arg(\"x\") }\n"
@@ -259,6 +264,7 @@ func TestLayoutsOfModules(t *testing.T) {
 }
 
 func TestFlagsOfTheUser(t *testing.T) {
+	tier.Nightly(t)
 	dir := tree{
 		"go.mod":       goMod,
 		"a.go":         "//go:build on\n\npackage main\n\nvar version string\n\nfunc main() { println(version, word) }\n",
@@ -279,6 +285,7 @@ func TestFlagsOfTheUser(t *testing.T) {
 }
 
 func TestProgramsAreForTheOldestProcessors(t *testing.T) {
+	tier.Nightly(t)
 	dir := tree{
 		"go.mod": goMod,
 		"a.go":   "package main\n\nfunc main() { println(processors) }\n",
@@ -301,6 +308,7 @@ func TestProgramsAreForTheOldestProcessors(t *testing.T) {
 }
 
 func TestOtherArchitecture(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	if os.Getenv("FARM_TEST_TOOLS") != "required" {
 		t.Skip("it compiles the standard library a second time; FARM_TEST_TOOLS=required runs it")
@@ -320,6 +328,7 @@ func TestOtherArchitecture(t *testing.T) {
 
 // A Go that the go command has downloaded lies in the module cache, where it accepts no overlay.
 func TestToolchainInModuleCache(t *testing.T) {
+	tier.Nightly(t)
 	dir := tree{"go.mod": goMod, "a.go": "package main\n\nimport \"farm\"\n\nfunc main() { println(\"ran\" + farm.Arg(\"x\")) }\n"}.write(t, t.TempDir())
 	modules := t.TempDir()
 	root := filepath.Join(modules, "toolchain")
@@ -332,6 +341,7 @@ func TestToolchainInModuleCache(t *testing.T) {
 }
 
 func TestCommandFindsPackageFarm(t *testing.T) {
+	tier.Nightly(t)
 	t.Chdir(awkward.write(t, t.TempDir()))
 	t.Setenv("GOCACHE", load(t, "internal/dep").tool.GOCACHE)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
@@ -345,6 +355,7 @@ func TestCommandFindsPackageFarm(t *testing.T) {
 }
 
 func TestErrorsNameTheUsersCode(t *testing.T) {
+	tier.Gate(t)
 	const cgo = "\n\nimport \"C\"\n\nfunc Fast() {}\n"
 	t.Chdir(t.TempDir())
 	for name, c := range map[string]struct {
@@ -375,6 +386,7 @@ func TestErrorsNameTheUsersCode(t *testing.T) {
 
 // Reading the imports of the runtime would take a sixth of the start of an unchanged program.
 func TestLoadSkipsTheImportsOfTheRuntime(t *testing.T) {
+	tier.Nightly(t)
 	p := load(t, tree{"go.mod": goMod, "a.go": "package a\n\nimport _ \"farm\"\n"}.write(t, t.TempDir()))
 	if list, err := p.find(t.Context(), hostArch, "-find=false", "-deps", "."); err != nil || len(list) != 2 {
 		t.Errorf("the go command has read %d packages; %v", len(list), err)
@@ -382,6 +394,7 @@ func TestLoadSkipsTheImportsOfTheRuntime(t *testing.T) {
 }
 
 func TestCheckCall(t *testing.T) {
+	tier.Gate(t)
 	t.Parallel()
 	p := load(t, tree{"go.mod": goMod, "c.go": "package main\n\nimport \"C\"\n\nfunc Fast() {}\n",
 		"a.go": "package main\n\nfunc Count() {}\nfunc lower() {}\nfunc Map[T any]() {}\nfunc init() {}\n\ntype T int\n\nfunc (T) Method() {}\n"}.write(t, t.TempDir()))
@@ -392,6 +405,7 @@ func TestCheckCall(t *testing.T) {
 }
 
 func TestMissingOrOldGo(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	if _, err := Load(t.Context(), dir, Options{}); !errors.Is(err, ErrNoGo) {

@@ -3,6 +3,8 @@ package gobuild
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // archive has the place CALL in a method that changes the object, and READ in a read.
@@ -37,6 +39,7 @@ func (a *Archive) empty() { a.size = nil }
 `
 
 func TestCachesThatOnlyReadsAssign(t *testing.T) {
+	tier.Nightly(t)
 	for _, c := range []struct{ read, call, want string }{
 		{"a.size = new(int)", "", "cache size,"},
 		{"a.size = new(int)", "a.size = nil", ""},

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/program/schema"
 )
 
 func TestConstantsAndSpareTypes(t *testing.T) {
+	tier.Nightly(t)
 	p := load(t, tree{
 		"go.mod": goMod,
 		"money/money.go": `package money

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 var folded = tree{
@@ -83,6 +85,7 @@ func helper()           { lib.F() }
 }
 
 func TestFoldHasWhatItNeeds(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	p := load(t, folded.write(t, t.TempDir()))
 	f, err := p.Fold(t.Context(), "Add")

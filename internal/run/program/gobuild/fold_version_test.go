@@ -3,9 +3,12 @@ package gobuild
 import (
 	"fmt"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestFoldFollowsTheGoLine(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	p := load(t, tree{"go.mod": "module example.com/m\n\ngo 1.21\n", "a.go": `package m
 var kept []*int

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/internal/run/program/runtimesrc"
 )
 
@@ -81,6 +82,7 @@ var requirements = map[string]func(t *testing.T, dir, path string){
 }
 
 func TestProgramsGetTheRuntimeInsteadOfTheLibrary(t *testing.T) {
+	tier.Gate(t)
 	t.Setenv("GOCACHE", strings.TrimSpace(plainGo(t, ".", "env", "GOCACHE"))) // it stays in the usual folder
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Cleanup(func() { libraryPath = module })
@@ -123,10 +125,12 @@ func wantLibraryInCommand(t *testing.T, dir, path string) {
 }
 
 func TestProgramInsideTheLibrarysModule(t *testing.T) {
+	tier.Nightly(t)
 	wantParts(t, output(t, build(t, "../../../dev/till")), "only a worker")
 }
 
 func TestLibraryOfALaterRelease(t *testing.T) {
+	tier.Nightly(t)
 	for release, isLater := range map[string]bool{"5f92a18": false, "0959399": false, "0.9": false, runtimesrc.LastRelease: false, "0.100": true, "1.0": true} {
 		dir := tree{"go.mod": goMod, "a.go": "package model\n\nimport \"farm\"\n\nvar _ = farm.NewName\n"}.write(t, t.TempDir())
 		files := library(runtimePath)
@@ -144,6 +148,7 @@ func TestLibraryOfALaterRelease(t *testing.T) {
 
 // Package farm of a renamed module is a part of the bytes, so it must have the names of the runtime in use.
 func TestLibraryForwardsToTheReleasedRuntime(t *testing.T) {
+	tier.Gate(t)
 	const path = "example.com/team/farm"
 	libraryPath = path
 	t.Cleanup(func() { libraryPath = module })

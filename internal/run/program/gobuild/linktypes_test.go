@@ -3,10 +3,13 @@ package gobuild
 import (
 	"bytes"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // The program creates no event, so only farm's files keep the texts of their methods in the executable.
 func TestStoredTypesStayLinked(t *testing.T) {
+	tier.Nightly(t)
 	program := build(t, tree{
 		"go.mod": goMod,
 		"events/v2/events.go": `package events

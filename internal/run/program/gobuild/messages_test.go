@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // senders has a comment in each line with a finding. The test adds the lines with errors in a second round.
@@ -84,6 +86,7 @@ func wantFindings(t *testing.T, kind string, found []string) {
 }
 
 func TestMessagesAreChecked(t *testing.T) {
+	tier.Nightly(t)
 	valid := regexp.MustCompile(`.*// error.*`).ReplaceAllString(senders, "")
 	found, err := loadSenders(t, valid).CheckMessages(t.Context())
 	if err != nil {

@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestRemovers(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	tree{"go.mod": "module shop\n\ngo 1.26.0\n", "life/life.go": "package life\nimport \"farm\"\nfunc End() { farm.RemoveNamespace() }\n", "shop.go": `package shop
 import ("farm"; "shop/life")

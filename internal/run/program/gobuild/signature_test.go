@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/base/text/jsonfit"
+	"farm/internal/dev/tier"
 )
 
 const rowTypes = `
@@ -37,6 +38,7 @@ func (*alias) UnmarshalText([]byte) error { return nil }
 `
 
 func TestSignatureWithTypesOfOtherPackages(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	const imports = "\n\nimport (\n\t\"math/big\"\n\t\"time\"\n)\n"
 	p := load(t, tree{"go.mod": goMod, "go-rows/a.go": "package rows" + imports + rowTypes, "dot/a.go": "package dot\n\ntype Rate float32\n",
@@ -102,6 +104,7 @@ func Data() (map[string]any, error) { return nil, nil }
 }
 
 func TestSignatureKnowsContextsAndErrors(t *testing.T) {
+	tier.Nightly(t)
 	t.Parallel()
 	p := load(t, tree{"go.mod": goMod, "a.go": `package m
 

@@ -10,6 +10,7 @@ import (
 
 	"farm/embedded"
 	"farm/internal/base/text/present"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -19,6 +20,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestOnAFarm(t *testing.T) {
+	tier.Gate(t)
 	farm, err := embedded.Open(t.Context(), t.TempDir(), embedded.Options{})
 	if err != nil {
 		t.Fatal(err)

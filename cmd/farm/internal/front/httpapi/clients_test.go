@@ -4,12 +4,14 @@ import (
 	"net/http"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
 // The pool serves a limited number of tokens at once. Another token takes the place of an unused one.
 func TestLimitOfTokens(t *testing.T) {
+	tier.Nightly(t)
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1})
 	pool := newClientPool(t.Context(), f.nodes.Addrs())
 	pool.limit = 9

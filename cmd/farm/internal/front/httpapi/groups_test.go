@@ -3,10 +3,12 @@ package httpapi
 import (
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 )
 
 func TestGroupsOfNamespaces(t *testing.T) {
+	tier.Nightly(t)
 	u := startFarm(t, localfarm.ClusterOptions{Nodes: 1}).user(t, 0)
 	u.send("POST namespaces/c0/exec", "n := 1", 201)
 	u.send("POST namespaces/c1/exec", "n := 1", 201)

@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -115,6 +116,7 @@ type trial struct {
 }
 
 func TestInterfacesAgree(t *testing.T) {
+	tier.Gate(t)
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1})
 	book, jobs := openNotebook(t, f), 0
 	run := func(name string, seed uint64, test func(trial)) {

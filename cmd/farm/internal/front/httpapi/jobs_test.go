@@ -15,11 +15,13 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
 func TestJobs(t *testing.T) {
+	tier.Nightly(t)
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1})
 	for _, test := range []struct {
 		name string

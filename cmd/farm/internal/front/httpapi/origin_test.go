@@ -10,11 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
 func TestOpenFarmRefusesWebPages(t *testing.T) {
+	tier.Nightly(t)
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1, Open: true})
 	u := f.user(t, 0)
 	u.send("PUT namespaces/open/variables/n", "1", 204)

@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
 func TestRoutes(t *testing.T) {
+	tier.Gate(t)
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 3})
 	for i, test := range []struct {
 		name string

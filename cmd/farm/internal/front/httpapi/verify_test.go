@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -59,6 +60,7 @@ func testContinuedJobOutlivesItsFirstMap(t *testing.T, u user) {
 }
 
 func TestNodeWithoutAWorkerChecksCode(t *testing.T) {
+	tier.Nightly(t)
 	u := startFarm(t, localfarm.ClusterOptions{Nodes: 1, Args: []string{"--no-work"}}).user(t, 0)
 	u.send("POST jobs", cell("func F(n int) int { return m }", `"call":"F","inputs":[1]`), 400, `"code":"compile"`, "undefined: m")
 	u.send("POST jobs", cell("var n int\nfunc F(int) { n++ }", `"call":"F","inputs":[1]`), 201, `"code":"package-variables"`)

@@ -1,8 +1,13 @@
 package jupyter
 
-import "testing"
+import (
+	"testing"
+
+	"farm/internal/dev/tier"
+)
 
 func TestEngineSettingInANotebook(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	old := open(t)
 	old.run("%ns setting-old")

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -19,10 +20,12 @@ import (
 const groupFolder = "./testdata/group"
 
 func TestGroupComputesLikeOneProcess(t *testing.T) {
+	tier.Gate(t)
 	proveGroups(t, 6, "library.methods", "command.yaegi", "notebook.vm")
 }
 
 func TestLargeGroupComputesLikeOneProcess(t *testing.T) {
+	tier.Nightly(t)
 	proveGroups(t, 300, "library.methods", "command.yaegi", "notebook.vm",
 		"library.vm", "library.yaegi", "command.vm", "command.methods", "notebook.yaegi")
 }
@@ -217,6 +220,7 @@ func (g *testGroup) byNotebook(id, function string, disturb func(func())) {
 }
 
 func TestStepOfANotebook(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("%%px st{0..2}\nimport \"farm\"\nn, d, xs := 0, 0, []int{}\nfunc Take() { xs = append(xs, 6/d) }")
 	c.fails("%%px --messages --id st\nn++\n_ = farm.Send(\"st1\", \"Take\")", "st1: message st-0/1: call: panic", "changed: st{0..2}",

@@ -13,6 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/front/jupyter/protocol"
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -279,6 +280,7 @@ func runHistory(t *testing.T, f front, seed uint64, steps int) {
 }
 
 func TestEachNotebookHasItsOwnNamespace(t *testing.T) {
+	tier.Nightly(t)
 	for seed := range seeds.Range(3, 15) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Setenv("FARM_CONFIG_DIR", t.TempDir())
@@ -288,6 +290,7 @@ func TestEachNotebookHasItsOwnNamespace(t *testing.T) {
 }
 
 func TestEachNotebookHasItsOwnValues(t *testing.T) {
+	tier.Nightly(t)
 	for seed := range seeds.Range(1, 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			runHistory(t, realFront{t, append(sharedFarm(t).env(), "FARM_CONFIG_DIR="+t.TempDir())}, seed, seeds.Count(10, 40))
@@ -296,6 +299,7 @@ func TestEachNotebookHasItsOwnValues(t *testing.T) {
 }
 
 func TestNamespaceOfAReleasedNotebook(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	for _, c := range []struct {
 		saves int
@@ -325,6 +329,7 @@ func TestNameByPathIsThatOfTheReleases(t *testing.T) {
 }
 
 func TestBatchRunLeavesAnOpenNotebookAlone(t *testing.T) {
+	tier.Nightly(t)
 	f, c := sharedFarm(t), open(t)
 	name := "study-" + tasks.NewID()
 	batch := func(cells ...string) (last outcome) {
@@ -355,6 +360,7 @@ func TestBatchRunLeavesAnOpenNotebookAlone(t *testing.T) {
 }
 
 func TestMovedNotebookStaysWithItsLocalFarm(t *testing.T) {
+	tier.Nightly(t)
 	first, second := newClient(t, "a.ipynb"), newClient(t, "b.ipynb")
 	first.write("a.ipynb", string(notebookFile(1, 1, 0)))
 	check(t, os.Mkdir(filepath.Join(first.dir, ".farm"), 0o700))
@@ -368,6 +374,7 @@ func TestMovedNotebookStaysWithItsLocalFarm(t *testing.T) {
 }
 
 func TestKernelWorksWithoutACatalog(t *testing.T) {
+	tier.Nightly(t)
 	c := newClient(t, "a.ipynb", sharedFarm(t).env()...)
 	c.write("file", "")
 	c.env = append(c.env, "FARM_CONFIG_DIR="+filepath.Join(c.dir, "file"))

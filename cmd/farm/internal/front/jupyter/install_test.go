@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 // install runs "farm jupyter install", and returns the path that it prints.
@@ -19,6 +21,7 @@ func install(t *testing.T, env []string, args ...string) (string, error) {
 }
 
 func TestInstall(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	env := []string{"JUPYTER_DATA_DIR=" + dir, "FARM_TOKEN=secret"}
 	for range 2 {

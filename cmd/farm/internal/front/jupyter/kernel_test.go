@@ -12,6 +12,7 @@ import (
 	"github.com/go-zeromq/zmq4"
 
 	"farm/cmd/farm/internal/front/jupyter/protocol"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -23,6 +24,7 @@ fmt.Println("running")
 time.Sleep(time.Hour)`
 
 func TestOutputAndErrors(t *testing.T) {
+	tier.Gate(t)
 	c := open(t)
 	c.shows("import (\"fmt\"; \"os\")\nfmt.Println(\"out\")\n6 * 7", "out\n42")
 	if o := c.run(`fmt.Fprint(os.Stderr, "err")`); o.outputs[0].Name != "stderr" || o.outputs[0].Text != "err" {
@@ -50,6 +52,7 @@ func TestOutputAndErrors(t *testing.T) {
 }
 
 func TestInterrupt(t *testing.T) {
+	tier.Gate(t)
 	c := open(t)
 	c.run("a := 1")
 	for _, interrupt := range []func(){
@@ -66,6 +69,7 @@ func TestInterrupt(t *testing.T) {
 }
 
 func TestRestart(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.shows("a := 1", "")
 	open(t).fails("a", "undefined: a") // a notebook of the same name in another folder
@@ -89,6 +93,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestBatchRunsAreEqualAndLeaveNothing(t *testing.T) {
+	tier.Nightly(t)
 	f := sharedFarm(t)
 	var runs [2][]outcome
 	for i := range runs {
@@ -114,6 +119,7 @@ func TestBatchRunsAreEqualAndLeaveNothing(t *testing.T) {
 }
 
 func TestFloodOfOutput(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	printed := ""
 	for _, m := range c.run(`import ("fmt"; "strings"); for range 1000 { fmt.Print(strings.Repeat("€", 1000)) }`, "shows only the first 1 MiB").outputs {
@@ -157,6 +163,7 @@ func TestValuesOfACellAreLimited(t *testing.T) {
 }
 
 func TestWrongSignatureRunsNothing(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	frames := must(protocol.NewCodec("other key").Encode(nil, "execute_request", nil, object{"code": "a := 1"}))(t)
 	check(t, c.shell.Send(zmq4.NewMsgFrom(frames...)))
@@ -167,6 +174,7 @@ func TestWrongSignatureRunsNothing(t *testing.T) {
 }
 
 func TestKilledLeader(t *testing.T) {
+	tier.Nightly(t)
 	f, c := sharedFarm(t), open(t)
 	c.run("a := 1")
 	check(t, f.Namespace("gate").Set(t.Context(), "Open", false))
@@ -184,6 +192,7 @@ func TestKilledLeader(t *testing.T) {
 }
 
 func TestKernelsShareALocalFarm(t *testing.T) {
+	tier.Nightly(t)
 	first, second := openNotebookOn(t, "first.ipynb"), newClient(t, "second.ipynb")
 	second.dir = first.dir
 	second.start()
@@ -196,6 +205,7 @@ func TestKernelsShareALocalFarm(t *testing.T) {
 }
 
 func TestAbsentFarmIsTheErrorOfACell(t *testing.T) {
+	tier.Nightly(t)
 	c := openNotebookOn(t, "a.ipynb", "FARM_ADDR=nowhere")
 	c.fails("1", "HOST:PORT")
 	for _, m := range magics() {
@@ -205,6 +215,7 @@ func TestAbsentFarmIsTheErrorOfACell(t *testing.T) {
 }
 
 func TestCompletionAndInspection(t *testing.T) {
+	tier.Gate(t)
 	c := open(t)
 	c.run("type point struct{ X, Y int }\nvar größe point\n%%px 1\nremote := 1")
 	ask := func(kind, code string) message {

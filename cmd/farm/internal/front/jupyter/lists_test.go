@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 )
 
 // Generated values that JSON would change return unchanged from %map, and from %scatter and %gather.
 func TestListsTravelExactly(t *testing.T) {
+	tier.Nightly(t)
 	const declarations = `import ("errors"; "fmt"; "math"; "math/rand/v2"; "time")
 type mark struct{ n int }
 type Row struct { time.Time; text string; Skipped float64 "json:\"-\""; Held any; Err error }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -17,6 +18,7 @@ func (c *client) write(name, content string) {
 }
 
 func TestLoadInfersAType(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("sales.csv", "at,zip,unit price,Count\n2024-01-01T00:00:00Z,01067,2.5,1\n2024-01-05T00:00:00Z,10115,,3\n")
 	const declaration = "import \"time\"\ntype salesRow struct {\n\tAt        time.Time `json:\"at\"`\n\tZip       string    `json:\"zip\"`\n" +
@@ -47,6 +49,7 @@ func TestLoadInfersAType(t *testing.T) {
 }
 
 func TestMagicsDeclareAsCellsDo(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("birds.csv", "name,mass\na,3750\nb,NA\n")
 	c.run("%load birds birds.csv\nfunc weighed(b birdsRow) bool { return b.Mass != \"NA\" }")
@@ -61,6 +64,7 @@ func TestMagicsDeclareAsCellsDo(t *testing.T) {
 }
 
 func TestLoadTakesStoredTypes(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(`type Item struct { Price float64; Code, Day string; Raw []byte; Sizes []float64; None *int }
 items := []Item{{5, "250.0", "2024-01-31", []byte{0xff, 0}, []float64{1}, nil}, {2, "250.00", "2024-02-01", nil, nil, nil}}
@@ -73,6 +77,7 @@ items := []Item{{5, "250.0", "2024-01-31", []byte{0xff, 0}, []float64{1}, nil}, 
 }
 
 func TestLoadKeepsStoredValuesOrNamesTheirColumn(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(`items := []struct{ Mass, Debt float64; Hash uint64; Note *string }{{5.972e24, 2e16, 1<<64 - 1, nil}, {0.5, 0.5, 1, new(string)}}
 %save items items.parquet
@@ -85,6 +90,7 @@ func TestLoadKeepsStoredValuesOrNamesTheirColumn(t *testing.T) {
 
 // Notebooks of releases rely on these types, which lose nothing.
 func TestLoadKeepsTheTypesOfReleases(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(`import "time"
 items := []struct{ N, Price, Day, Choices, US string }{{"12", "1.50", "2024-01-31", "2,3", "2/4/2012"}, {"7", "2.25", "2024-02-01", "1", "4/13/2012"}}`)
@@ -99,6 +105,7 @@ rows[0].N+1 == 13 && rows[0].Price*2 == 3 && rows[0].Day.Day() == 31 && day.Day(
 }
 
 func TestLoadWithAnOrderOfDates(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("months.csv", "day,n\n1/2/2024,5\n1/3/2024,6\n")
 	c.write("months.json", `[{"day":"1/2/2024"},{"day":null}]`)
@@ -110,6 +117,7 @@ func TestLoadWithAnOrderOfDates(t *testing.T) {
 }
 
 func TestLoadReadsJSONAsMapDoes(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("lines.json", "{\"temp\":12,\"at\":\"2024-01-30 18:00:00\"}\n{\"temp\":null,\"at\":\"2024-01-31\"}\n")
 	c.run("%load found lines.json\nlen(found)", "Temp *int", "\n2")
@@ -121,6 +129,7 @@ func TestLoadReadsJSONAsMapDoes(t *testing.T) {
 
 // The oracle is Go's assignment: slices and elements keep the old rows, and pointers and closures follow the variable.
 func TestLoadAssignsAsACellDoes(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("jan.csv", "id,price\n1,2.5\n2,\n")
 	c.write("feb.csv", "id,price\n3,4.5\n4,\n")
@@ -150,6 +159,7 @@ func TestLoadAssignsAsACellDoes(t *testing.T) {
 }
 
 func TestTwoKernelsLoadOneVariable(t *testing.T) {
+	tier.Nightly(t)
 	kernels, ns := []*client{open(t), open(t)}, "two-"+tasks.NewID()
 	for _, c := range kernels {
 		c.write("rows.csv", "n\n1\n2\n")
@@ -171,6 +181,7 @@ func TestTwoKernelsLoadOneVariable(t *testing.T) {
 }
 
 func TestFailedLoadLeavesTheOldTypeAndValue(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("good.json", `[{"n": 1}]`)
 	const depth = 9999 // the deepest record that a file can have, which leaves no level for the list around it
@@ -184,6 +195,7 @@ func TestFailedLoadLeavesTheOldTypeAndValue(t *testing.T) {
 }
 
 func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("jan.csv", "Price\n2.5\n")
 	c.write("feb.csv", "Price\n5\n")
@@ -219,6 +231,7 @@ func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
 }
 
 func TestLoadKeepsTheNameOfRowsAfterAnEmptyFile(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("full.csv", "n\n1\n")
 	c.write("empty.csv", "n\n")
@@ -240,6 +253,7 @@ func TestTypedNames(t *testing.T) {
 }
 
 func TestLoadKeepsTheFieldsOfColumns(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("jan.csv", "Change ($),Change (%)\n100,5\n")
 	c.write("feb.csv", "Change (%),Change ($)\n6,200\n")
@@ -251,6 +265,7 @@ func TestLoadKeepsTheFieldsOfColumns(t *testing.T) {
 }
 
 func TestLoadReadsFilesOfOneArray(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("a.jsonl", `[{"n":1},{"n":2}]`+"\n")
 	c.write("b.json", "[\n{\"n\":3}\n]\n")
@@ -265,6 +280,7 @@ func TestLoadReadsFilesOfOneArray(t *testing.T) {
 
 // The names of the columns make the JSON of the rows larger than the farm accepts.
 func TestLoadLargeTable(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	name := strings.Repeat("n", 1000)
 	rows := tasks.MaxSetBytes/len(name) + 1
@@ -277,6 +293,7 @@ func TestLoadLargeTable(t *testing.T) {
 }
 
 func TestDisplaysUseStringAndTheOrderOfNumbers(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(`import "time"
 type Size int
@@ -306,6 +323,7 @@ byMonth, byHour := map[time.Month]int{10: 1, 2: 2, 1: 3}, map[int]int{10: 1, 9: 
 }
 
 func TestCellThatNeedsMapsGetsARemedy(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("t.csv", "name,n\na,1\n")
 	const asMap = `rows[0].(map[string]any)["name"]`
@@ -315,6 +333,7 @@ func TestCellThatNeedsMapsGetsARemedy(t *testing.T) {
 }
 
 func TestNotebookNamesAClosureThatKeepsAParameter(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("rate := 0.25")
 	c.run("price := func(x float64) float64 { return x * (1 + rate) }")

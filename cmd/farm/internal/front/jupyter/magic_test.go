@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/front/jupyter/protocol"
+	"farm/internal/dev/tier"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
@@ -58,6 +59,7 @@ func TestEachFileNameGivesAValidNamespace(t *testing.T) {
 }
 
 func TestUndoAndReset(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("a := 1")
 	c.run("a = 2")
@@ -81,6 +83,7 @@ func (c *client) reopen() {
 }
 
 func TestUndoInANewKernel(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("a, b := 0, 0")
 	c.run("a = 1")
@@ -101,6 +104,7 @@ func TestUndoInANewKernel(t *testing.T) {
 }
 
 func TestGatherFindsAllParts(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("a := []int{1, 2, 3, 4, 5, 6}\nb := []int{7, 8}\n%scatter a 6\n%%px\nold := []int{a[0]}")
 	c.run("%scatter a 5")
@@ -122,6 +126,7 @@ func TestGatherFindsAllParts(t *testing.T) {
 }
 
 func TestTablesPicturesAndCharts(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	check(t, os.WriteFile(filepath.Join(c.dir, "my rows.csv"), []byte("name,x,y\n<b>,1,2.5\nc,2,NA\n"), 0o600))
 	table := c.run("type Row struct{ Name string; X int; Y *float64 }\nvar rows []Row\n%load --missing NA rows 'my rows.csv'\nrows").form("text/html")
@@ -165,6 +170,7 @@ byHour := map[int]float64{200: 1, 1000: 2}`)
 }
 
 func TestMap(t *testing.T) {
+	tier.Gate(t)
 	c := open(t)
 	c.run(`import ("errors"; "math"; clock "time")
 type In struct{ N int }
@@ -228,6 +234,7 @@ good, bad := []int{1, 21}, []int{1, -1}`)
 }
 
 func TestParallel(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("xs := []float64{1, 2, 3, 4}\n%scatter xs 3")
 	o := c.run("%%px\nimport \"fmt\"\nfor i := range xs { xs[i] /= 2 }\nfmt.Println(xs)\nlen(xs)")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
@@ -48,6 +49,7 @@ func (n mapMemo) release(t *testing.T) {
 }
 
 func TestMapOutlivesItsKernel(t *testing.T) {
+	tier.Nightly(t)
 	c, f := open(t), sharedFarm(t)
 	c.run(drawing)
 	notebook := strings.Fields(c.run("%ns").text())[2]
@@ -95,6 +97,7 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 }
 
 func TestGoodResultsOfAFailedMap(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(drawing)
 	c.run("numbers = []int{1, 2, 9}")
@@ -118,6 +121,7 @@ func TestGoodResultsOfAFailedMap(t *testing.T) {
 }
 
 func TestMapOfLargeValues(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(`import "strings"
 texts, table, calls := make([]string, 40), make([]int, 1<<20), 0

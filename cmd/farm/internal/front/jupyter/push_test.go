@@ -3,10 +3,12 @@ package jupyter
 import (
 	"testing"
 
+	"farm/internal/dev/tier"
 	"farm/tasks"
 )
 
 func TestPushAndPull(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	for _, engine := range []string{"vm", "yaegi"} {
 		ns := "push-" + tasks.NewID()
@@ -31,6 +33,7 @@ func TestPushAndPull(t *testing.T) {
 }
 
 func TestScatterDeclaresMissingTypes(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("rows.csv", "day,price\n2026-01-02,1.5\n2026-01-03,2.5\n")
 	c.run("%load rows rows.csv\n%scatter rows 2\n%scatter rows 3")
@@ -44,6 +47,7 @@ func TestScatterDeclaresMissingTypes(t *testing.T) {
 }
 
 func TestMapOnYaegiNamesARemedy(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	ns := "yaegi-" + tasks.NewID()
 	must(sharedFarm(t).Run(t.Context(), tasks.Task{Namespace: ns, Engine: "yaegi", Source: "xs := []int{1}\nfunc same(n int) int { return n }"}))(t)

@@ -4,9 +4,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestLoopOfANotebook(t *testing.T) {
+	tier.Gate(t)
 	c := open(t)
 	c.run("%%px lo{0..1}\nimport \"farm\"\nn := 0")
 	c.fails("%%px --rounds 0\nn++", "number of rounds")

@@ -1,8 +1,13 @@
 package jupyter
 
-import "testing"
+import (
+	"testing"
+
+	"farm/internal/dev/tier"
+)
 
 func TestEditedNotebookRunsAgain(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("expensive := 42")
 	c.run("type Row struct{ N int }\nfunc score(r Row) int { return 2 * r.N }")
@@ -19,6 +24,7 @@ func TestEditedNotebookRunsAgain(t *testing.T) {
 }
 
 func TestRemove(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("type T int\nfunc (t T) M() int { return a() }\nfunc a() int { return x }\nx := 7\np := &x")
 	c.fails("%remove x", "x is in use by a", "add these names")
@@ -32,6 +38,7 @@ func TestRemove(t *testing.T) {
 }
 
 func TestRefusedImportKeepsTheOthers(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.fails("import (\n\"os/exec\"\nstr \"strings\"\n\"net/http\"\n)\nran := true", `"os/exec" is not allowed`, `"net/http" is not allowed`, "other packages of this cell are imported")
 	c.shows(`len(str.Fields("a b"))`, "2")

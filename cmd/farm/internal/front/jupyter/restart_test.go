@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
+	"farm/internal/dev/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -79,6 +80,7 @@ func poll(t *testing.T, isDone func() bool) {
 }
 
 func TestNotebookStartsAgain(t *testing.T) {
+	tier.Gate(t)
 	f := sharedFarm(t)
 	f.interruptAt(t, "again", loopCell, syscall.SIGINT)
 	f.runFromTheTop(t, "again")
@@ -95,6 +97,7 @@ func TestNotebookStartsAgain(t *testing.T) {
 }
 
 func TestNotebookSurvivesEachInterruption(t *testing.T) {
+	tier.Nightly(t)
 	dir := t.TempDir()
 	clockFile := filepath.Join(dir, "clock")
 	options := localfarm.ClusterOptions{Dir: filepath.Join(dir, "data"), Binary: must(binary())(t), Env: []string{clock.Variable + "=" + clockFile}}

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/dev/tier"
 	"farm/internal/tables/records"
 	"farm/namespace"
 	"farm/tasks"
@@ -128,6 +129,7 @@ func sameCell(cell string, shown json.RawMessage) bool {
 // Each cell that the display shows is in the saved file, and so is each zero that a tag omits, or a message names the
 // column. No message names a column that farm can write.
 func TestSavedCellsAreShownOrNamed(t *testing.T) {
+	tier.Nightly(t)
 	for _, engine := range []string{namespace.EngineVM, namespace.EngineYaegi} {
 		t.Run(engine, func(t *testing.T) {
 			c, name := open(t), "saved-"+engine+"-"+tasks.NewID()

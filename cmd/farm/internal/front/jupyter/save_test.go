@@ -5,9 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"farm/internal/dev/tier"
 )
 
 func TestSave(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run(`import "time"
 type Row struct{ Name string; Price float64; Tags []string; note string }
@@ -42,6 +45,7 @@ at := time.Date(2024, 1, 31, 18, 0, 0, 0, time.FixedZone("", 3600))`)
 }
 
 func TestSaveWritesWhatTheNotebookShows(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	saves := func(name, file, want string, notes ...string) {
 		t.Helper()
@@ -74,6 +78,7 @@ joined := []struct{ Order; Customer }{{Order{1, 2}, Customer{3}}}`)
 }
 
 func TestLoadGivesASavedMapBack(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.run("import \"fmt\"\ntype Stat struct{ Key string; Mean float64 `json:\"Mean (€)\"` }")
 	const compare = `fmt.Println("same:", fmt.Sprint(loaded) == fmt.Sprint(saved), loaded, saved); loaded = nil`
@@ -101,6 +106,7 @@ func TestLoadGivesASavedMapBack(t *testing.T) {
 }
 
 func TestSaveFindsLossesInTheValue(t *testing.T) {
+	tier.Nightly(t)
 	c := open(t)
 	c.write("left.csv", "id,Amount (€)\n1,2\n")
 	c.write("right.csv", "id,city\n1,Rome\n")

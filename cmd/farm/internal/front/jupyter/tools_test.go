@@ -78,6 +78,7 @@ func TestWithJupyter(t *testing.T) {
 
 // TestPicture runs the example in JupyterLab, and writes a screenshot.
 func TestPicture(t *testing.T) {
+	tier.Nightly(t)
 	if !*pictures {
 		t.Skip("needs -pictures")
 	}
