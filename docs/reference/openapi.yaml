@@ -424,7 +424,6 @@ components:
         concurrency: {type: integer, format: int64, description: "largest number of inputs that run at the same time; -1 removes the limit of a continued job"}
         stop_after: {type: integer, format: int64, description: "number of failed inputs that stops the job; none: all inputs run; -1 removes the limit of a continued job"}
         max_failures: {type: integer, format: int64, description: "number of inputs that may fail, as in the answer: stop_after minus 1; -1 means any number"}
-        delay: {type: string, deprecated: true, description: "must be empty, because only a task can have this option"}
         timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
         retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
         backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
@@ -433,17 +432,11 @@ components:
         priority: {type: integer, format: int64, description: "priority of the task"}
         queue: {type: string, description: "queue of the task; for a schedule, none means default"}
         key: {type: string, description: "key of the task for the limits per key of the queue"}
-        unique: {type: string, deprecated: true, description: "must be empty, because only a task can have this option"}
-        unique_while: {type: string, deprecated: true, description: "must be empty, because only a task can have this option"}
         labels: {type: object, additionalProperties: {type: string}, description: "labels that the worker must have"}
         cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, deprecated: true, description: "must be empty, because only a task can have this option"}
-        after_when: {type: string, deprecated: true, description: "must be empty, because only a task can have this option"}
-        deadline: {type: string, deprecated: true, description: "must be empty, because only a task can have this option"}
-        within: {type: string, deprecated: true, description: "must be empty, because only a task can have this option"}
         keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
     JobWait:
       type: object
