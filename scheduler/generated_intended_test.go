@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"slices"
 	"strings"
 
 	. "farm/scheduler"
@@ -8,7 +9,25 @@ import (
 
 // openLevel has all in which the open level differs from the level of the last release. A release
 // empties it.
-var openLevel = levelChange{}
+var openLevel = levelChange{intended: []intendedDifference{{
+	reason:     "a message with the ID of a part does not pass for that part",
+	transcript: "namesakes",
+	needs:      "step, killed client, message, subtasks, subtask with an ID, borrowed ID, private task",
+	occurs:     takesIDOfAPart,
+}}}
+
+// takesIDOfAPart reports whether an event has given a message of a step the ID of one of its parts.
+func takesIDOfAPart(h *history, e *event) bool {
+	report, isReport := e.command.(*Complete)
+	return isReport && slices.ContainsFunc(report.Submits, func(c *Submit) bool {
+		t := h.s.Task(c.ID)
+		if t == nil || t.Parent == "" {
+			return false
+		}
+		x := h.s.StepDetails(StepOf(t), nil)
+		return x != nil && slices.Contains(x.CellIDs, t.ID)
+	})
+}
 
 // levelChange describes a level by comparison with the one before it.
 type levelChange struct {

@@ -184,7 +184,7 @@ func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
 	}
 	// A rule that goes too far shows in these histories, because it often nearly applies there.
 	for _, d := range openLevel.intended {
-		for seed := range seeds.Range(12, 40) {
+		for seed := range seeds.Range(4, 40) {
 			openLevel.check(t, newPlanAbout(d.subject(), seed))
 		}
 	}

@@ -450,6 +450,9 @@ const (
 	recordedSetups = 11
 	// recordedSequels is the level from which the farm records what follows the failure of a task. See task_sequels.go.
 	recordedSequels = 11
+
+	// genuineParts is the level from which a message with the ID of a part does not pass for that part. See livePart.
+	genuineParts = 12
 )
 
 // RaiseLevel raises the feature level.
@@ -499,6 +502,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 		for _, x := range s.steps.loops { // one may stand still before an empty wave
 			s.steps.changed(x, x.active)
 		}
+	}
+	if reaches(genuineParts) {
+		s.steps.wakeWithholding(s.Clock)
 	}
 	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)

@@ -176,9 +176,37 @@ func (s *State) endWithholding(t *TaskRecord) {
 	s.enqueue(t)
 }
 
+// livePart returns the live task with the ID of a plain step's part, or nil.
+//
+// Code can choose the ID of a subtask, so a message can have that of a part which has expired or was
+// never submitted. Only the events of real parts open a gate. Below the level genuineParts, messages
+// that waited for such a namesake could therefore wait for ever.
+func (x *stepRecord) livePart(position int, tasks taskTable, level uint64) *TaskRecord {
+	t := tasks.byID[x.partID(0, position)]
+	if level >= genuineParts && !t.isPart() {
+		return nil
+	}
+	return t
+}
+
+// wakeWithholding lets each plain step that withholds messages check its gates in the next entry.
+func (l *stepStore) wakeWithholding(now int64) {
+	var ids []string
+	for id, x := range l.open { // sorted below
+		if !x.isLoop() && len(x.held) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		l.setWake(l.open[id], max(now, 1))
+		l.touch(l.open[id])
+	}
+}
+
 // partAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
 func (s *State) partAdmits(x *stepRecord, position int) bool {
-	part := s.tasks.byID[x.partID(0, position)]
+	part := x.livePart(position, s.tasks, s.Level)
 	if s.steps.of(part) != x {
 		return x.sealed || x.members[position]&partExpected == 0
 	}

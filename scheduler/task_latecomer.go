@@ -188,7 +188,7 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 		if x.firstHeld(position).link().sent >= place {
 			return false
 		}
-		part := s.tasks.byID[x.partID(0, position)]
+		part := x.livePart(position, s.tasks, s.Level)
 		isTransactionInLines := s.steps.of(part) == x && len(part.places) > 0
 		return isTransactionInLines || s.partAdmits(x, position)
 	})

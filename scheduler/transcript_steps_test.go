@@ -2,8 +2,9 @@ package scheduler
 
 import "fmt"
 
-// loopCommand returns the commands of a transcript for loops, or nil:
+// loopCommand returns the commands of a transcript for steps and loops, or nil:
 //
+//	step ID group=NS,NS                     open a plain step; its parts have the word step=ID
 //	loop ID group=NS,NS rounds=N [resume]   begin or continue a loop
 //	       [every=SECONDS]                  with --store-every
 //	halt ID                                 stop it after its round
@@ -17,6 +18,8 @@ func (p *player) loopCommand(id string) Command {
 	case "loop":
 		return &OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
 			StoreEvery: f.number("every", 0) * second, Task: &Submit{Kind: Run}}
+	case "step":
+		return &OpenStep{ID: id, Group: f.list("group")}
 	case "halt":
 		return &ChangeStep{ID: id, Change: StopStep}
 	}

@@ -404,6 +404,7 @@ func (p *player) submit(id string) Command {
 	c := &Submit{ID: id, Namespace: f.text("ns", ""), Job: f.text("job", ""), Kind: Run, Retries: uint32(f.number("retries", 0)),
 		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * second, Body: make([]byte, f.number("body", 0)),
 		Options: &TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
+	c.Step = f.text("step", "")
 	o := c.Options
 	o.After = f.list("after")
 	if o.After != nil {
