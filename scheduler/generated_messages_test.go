@@ -27,7 +27,7 @@ type mail struct {
 
 type message struct {
 	id, from, to string
-	origin       string // the client's task or the loop's part that has caused it
+	origin       string // the client's task or the loop's part that has caused it, or empty
 	step         string // the plain step whose part has sent it, or empty
 	mark         string // see sentMark; empty once somebody has given the message up
 
@@ -140,6 +140,9 @@ func (m *mail) add(t *TaskRecord, asked *Submit, sender *TaskRecord, report *Com
 		return
 	}
 	k := &message{id: t.ID, from: sender.Namespace, to: t.Namespace, origin: t.Origin()}
+	if StepOf(t) == "" && strings.Contains(k.origin, "/r") { // its sender has outlasted the undo of its loop
+		k.origin = ""
+	}
 	k.inOrder = asked.Delay == 0 && asked.Options.At == 0 && asked.Options.Sharing == nil
 	if sender.Parent == "" {
 		k.step = m.parts[sender.ID]
