@@ -362,7 +362,7 @@ func TestPeersBelowTheFloorAreRefused(t *testing.T) {
 			s, err := api.NewWorkersClient(connectTo(t, leader.API())).Attach(ctx)
 			noError(t, err)
 			noError(t, s.Send(&api.FromWorker{Hello: &api.Hello{Worker: "m", Incarnation: 1, Slots: 1, Level: level}}))
-			if _, err := s.Recv(); status.Code(err) != want || err != nil && !strings.Contains(err.Error(), "upgrade farm on that machine") {
+			if _, err := s.Recv(); status.Code(err) != want || (err != nil && !strings.Contains(err.Error(), "upgrade farm on that machine")) {
 				t.Errorf("a worker of level %d: %v", level, err)
 			}
 		}

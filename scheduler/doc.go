@@ -78,7 +78,7 @@
 //
 //	func (l *stepStore) loseStretch(x *stepRecord, cause string, now int64)
 //
-// State has the rules that join several parts, the functions in the columns of rows, and the released queries.
+// State has the rules that join several parts, the functions in the columns of rows, and the queries.
 // TestStateGainsNoMethods fails if their number rises.
 //
 // # Files
@@ -99,7 +99,6 @@
 //	refound, pause           restored farms
 //	lastbackup               the date of the last backup
 //	query, checkrecords      reading and verifying the state
-//	released                 functions that only released programs need
 //
 // # Tables
 //

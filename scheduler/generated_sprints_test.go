@@ -323,7 +323,8 @@ func TestGeneratedLoopAlwaysGivesTheSameVariables(t *testing.T) {
 	for seed := range seeds.Range(2, 20) {
 		for _, lacking := range [][]string{nil, {sprints}, {"store now and then"}, disturbances} {
 			h := newHistory(newPlanAbout(about, seed).without(lacking...), NewestLevel)
-			if h.guard(h.finishModelLoop); len(h.faults) > 0 {
+			h.guard(h.finishModelLoop)
+			if len(h.faults) > 0 {
 				t.Errorf("seed %d without %q: %s: %s", seed, lacking, h.faults[0].kind, h.faults[0].detail)
 			}
 		}

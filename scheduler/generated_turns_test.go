@@ -95,7 +95,8 @@ func (w *turnWatch) followEnd(h *history, served string) {
 		if name == served || isNewLoop {
 			continue
 		}
-		if passed[name] = w.passed[name] + 1; passed[name] > maxPassed {
+		passed[name] = w.passed[name] + 1
+		if passed[name] > maxPassed {
 			h.abort(starved, "%d tasks of others have passed %s, which waits for %s", passed[name], t.ID, h.s.WaitsFor(t))
 		}
 	}
@@ -146,7 +147,8 @@ func TestGeneratedNobodyStarves(t *testing.T) {
 	for seed := range seeds.Range(10, 100) {
 		h := newHistory(&plan{seed: seed, subject: floods}, NewestLevel)
 		h.isAlone, h.tracing = true, true
-		if h.guard(h.floodFarm); len(h.faults) > 0 {
+		h.guard(h.floodFarm)
+		if len(h.faults) > 0 {
 			t.Fatalf("seed %d: %s: %s\n%s", seed, h.faults[0].kind, h.faults[0].detail, strings.Join(h.trace, "\n"))
 		}
 	}

@@ -245,6 +245,9 @@ func TestSprintKeepsItsWorkersBusy(t *testing.T) {
 	f.run(second)
 	f.wantLayout("110")
 	wantBusy("1 2")
+	f.do(&WorkerLost{Worker: "w0", Incarnation: 1})
+	f.join("w0", 2) // before the leader has noticed the loss
+	wantBusy("1 2")
 	f.submitTaking(hour, &Submit{ID: "other"})
 	wantBusy("1 3")
 	f.do(&ChangeStep{ID: "l", Change: StopStep})

@@ -78,3 +78,18 @@ func (d *draftHolders) countSprinters(x *stepRecord) {
 		}
 	}
 }
+
+// countReturnedSprinters follows the registration of a worker. A lost worker that returns before the
+// leader has given up its sprints still holds their members.
+func (d *draftHolders) countReturnedSprinters(w *Worker) {
+	for _, x := range d.steps.loops {
+		if !x.sprintShows {
+			continue
+		}
+		for _, name := range x.group {
+			if d.of(name) == w {
+				w.sprinters = append(w.sprinters, x)
+			}
+		}
+	}
+}

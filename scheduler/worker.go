@@ -118,6 +118,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 		s.health.setHost(w, c.Host)
 	}
 	s.offerWholeLifetime(w)
+	s.holders.countReturnedSprinters(w)
 	return Result{Code: OK}
 }
 

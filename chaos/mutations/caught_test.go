@@ -1,5 +1,3 @@
-//go:build slow
-
 package mutations
 
 import (
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"farm/chaos/sim"
+	"farm/internal/dev/tier"
 )
 
 const (
@@ -26,6 +25,7 @@ const (
 
 // TestMutationsAreCaught builds farm with each mutation, and requires a failure of the right check.
 func TestMutationsAreCaught(t *testing.T) {
+	tier.Nightly(t)
 	all, faults := combine(t)
 	overlay, err := faults.WriteOverlay(t.TempDir())
 	if err != nil {
@@ -102,7 +102,7 @@ func (s simulation) checkWithoutFault(t *testing.T, report string) {
 }
 
 func (c test) catch(t *testing.T, flags []string) {
-	args := slices.Concat([]string{"test", "-count=1", "-failfast", "-vet=off", "-run=^" + c.name + "$"}, flags, []string{"./" + c.folder})
+	args := slices.Concat([]string{"test", "-tags=slow", "-count=1", "-failfast", "-vet=off", "-run=^" + c.name + "$"}, flags, []string{"./" + c.folder})
 	out, _ := run(t, "go", args...)
 	_, failure, failed := strings.Cut(out, "--- FAIL: "+c.name)
 	if !failed {

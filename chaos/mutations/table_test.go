@@ -183,7 +183,7 @@ var promises = []promise{
 		}},
 	}},
 	{"compatible", []mutation{
-		{"early-rule", "a new rule applies to the log of an earlier release", test{"scheduler", "TestSubmitExistingID"}, []edit{
+		{"early-rule", "a new rule applies to the log of an earlier release", test{"scheduler", "TestRecordedLogs"}, []edit{
 			{"scheduler/task_children.go", "if level < SameIDSameWork {", "if false {"},
 		}},
 		{"other-hash", "the log of an earlier release gets another hash", test{"fsm", "TestChainLeavesOutChunksFromItsLevel"}, []edit{

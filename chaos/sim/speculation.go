@@ -149,7 +149,7 @@ func (c *checker) checkSecondStart(k *expectedTask, e *scheduler.Effect) {
 	case e.Attempt <= k.highest:
 		c.w.fail("fence", "attempt %d of task %s was assigned after attempt %d", e.Attempt, k.id, k.highest)
 	}
-	k.second, k.highest = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}, e.Attempt
+	k.second, k.highest = &attemptID{worker: e.Worker, incarnation: e.Incarnation, task: k.id, number: e.Attempt}, e.Attempt
 	c.returns.assigned[e.Worker]++
 	c.w.stats.Seconds++
 	if units, _ := c.candidatesOf(e.Worker, k); units > int(w.Slots) || w.Silent() {

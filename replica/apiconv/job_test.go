@@ -215,7 +215,7 @@ func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
 	}
 	for i := range work.Inputs {
 		n := work.First + uint64(i)
-		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || w.isOld() && c.Status != scheduler.Success
+		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || (w.isOld() && c.Status != scheduler.Success)
 	}
 	c.Outcome, _ = proto.Marshal(o)
 }

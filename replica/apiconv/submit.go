@@ -55,7 +55,8 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 // or if its job folds results in the order of the inputs.
 func AddMapSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
 	j, n := s.Job(c.Job), len(mapInputs(work))
-	if j == nil || n == 0 || !j.Ordered && !strings.HasPrefix(c.ID, c.Job) {
+	hasPositions := j != nil && (j.Ordered || strings.HasPrefix(c.ID, c.Job))
+	if !hasPositions || n == 0 {
 		return
 	}
 	if c.Options == nil {

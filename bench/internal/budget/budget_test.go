@@ -36,7 +36,7 @@ const (
 // paths contains the budgets.
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
-	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 294, bytes: 24950},
+	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 300, bytes: 27750},
 	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 256, bytes: 22650},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 192, bytes: 12210},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.

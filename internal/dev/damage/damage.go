@@ -52,7 +52,7 @@ func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 				for bit := range 8 {
 					bits = append(bits, 8*at+bit)
 				}
-			} else if tier.IsNightly || r.IntN(zeroShare) == 0 || file[at] != 0 && r.IntN(otherShare) == 0 {
+			} else if tier.IsNightly || r.IntN(zeroShare) == 0 || (file[at] != 0 && r.IntN(otherShare) == 0) {
 				bits = append(bits, 8*at+r.IntN(8))
 			}
 		}

@@ -172,7 +172,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		r.closers = append(r.closers, f)
 		file = io.NewSectionReader(f, 0, size)
 	}
-	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord, r.name, o.need()})
+	source, err := open(file, file.Size(), SourceOptions{Sheet: o.Sheet, MaxRecord: o.MaxRecord, Path: r.name, Need: o.need()})
 	if err != nil {
 		return nil, err
 	}

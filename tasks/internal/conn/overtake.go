@@ -31,7 +31,7 @@ func (c *Conn) congestedSession() *session {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.hasFloor || hasCredit && c.answeredSeq >= c.largeSeq {
+	if !c.hasFloor || (hasCredit && c.answeredSeq >= c.largeSeq) {
 		return nil
 	}
 	return c.session

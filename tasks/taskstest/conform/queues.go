@@ -195,7 +195,7 @@ func testUnique(t *testing.T, s *suite) {
 	close(release)
 	// Run returns the result of the task that holds the key.
 	handler := tasks.Declare[string, string](name, tasks.Task{Unique: only})
-	if info, err := s.Run(t.Context(), handler.Task("third")); err != nil || string(info.Value) != `"first"` && string(info.Value) != `"third"` {
+	if info, err := s.Run(t.Context(), handler.Task("third")); err != nil || (string(info.Value) != `"first"` && string(info.Value) != `"third"`) {
 		t.Errorf("%+v, %v", info, err)
 	}
 	if _, err := first.Wait(t.Context()); err != nil {
