@@ -257,11 +257,6 @@ func (f *footholds) guide(t *TaskRecord, n *NamespaceRecord, prefer *placement.P
 	}
 }
 
-// IsKeptFrom reports whether a loop keeps slots of the worker from a task.
-func (w *Worker) IsKeptFrom(t *TaskRecord) bool {
-	return slices.ContainsFunc(w.place.LoopsKeepingFrom(t.Priority), func(loop placement.Loop) bool { return loop != t.tenant() })
-}
-
 // loopInTheWay returns the oldest loop that keeps slots of a worker from a waiting task, or nil.
 func (f *footholds) loopInTheWay(w *Worker, t *TaskRecord) *stepRecord {
 	for _, loop := range w.place.LoopsKeepingFrom(t.Priority) {

@@ -59,14 +59,3 @@ func (w *Wall) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	return w.Network.Dial(ctx, addr)
 }
-
-// TCP is the network of the system.
-type TCP struct{}
-
-// Listen implements hosts.Network.
-func (TCP) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
-
-// Dial implements hosts.Network.
-func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
-}
