@@ -364,7 +364,7 @@ func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceIn
 // NamespacePage is like Namespaces, but returns at most 1,000 of them. It continues at a cursor unless that is empty. next is
 // the cursor of the further namespaces, or empty if there are none.
 func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (page []*NamespaceInfo, next string, err error) {
-	if !isOnePattern(pattern) { // every node knows those
+	if !isOnePattern(pattern) {
 		if err := checkGroupFilter(pattern); err != nil {
 			return nil, "", fmt.Errorf("list namespaces: %w", err)
 		}

@@ -7,7 +7,7 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// NeedAttributes adds that need to a task.
+// NeedAttributes marks a task whose bundles have the modes of their files.
 func NeedAttributes(msg *api.Submit) {
 	msg.Needs = kinds.WithLevel(msg.Needs, kinds.AttributesLevel)
 }

@@ -187,7 +187,7 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 	i, err := conn.Schedule(ctx, o.schedule)
 	bar.End()
 	if errors.Is(err, tasks.ErrConflict) && !o.schedule.Replace {
-		return fmt.Errorf("%w; --replace replaces it", err)
+		return fmt.Errorf("%w (see --replace)", err)
 	}
 	if err != nil {
 		return err

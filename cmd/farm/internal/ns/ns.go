@@ -27,7 +27,7 @@ type actions struct {
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
-	return []*cli.Command{a.setCommand(), a.getCommand(), a.delCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand()}
+	return []*cli.Command{a.setCommand(), a.getCommand(), a.removeVariableCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand()}
 }
 
 func (a *actions) nsCommand() *cli.Command {

@@ -9,7 +9,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 )
 
-func (a *actions) delCommand() *cli.Command {
+func (a *actions) removeVariableCommand() *cli.Command {
 	return &cli.Command{
 		Name: "remove", Usage: "remove a variable or declaration of a namespace", UsageText: "farm remove [flags] NS KEY",
 		Description: "KEY is the name of the variable or declaration. " + connect.SelectionHelp,

@@ -135,8 +135,8 @@ func (j *Job) open(ctx context.Context) (err error) {
 // source if a release before the last one has built the program.
 func (j *Job) adviceForOtherProgram(ctx context.Context) string {
 	if job, err := j.farm.Job(ctx, j.plan.ID); err == nil && job.Incomplete != "" {
-		return fmt.Sprintf(`"farm job retry" cannot continue the job, which lacks the end of its input: "farm job results %s" prints its results, `+
-			"and a new job can take the other inputs", j.plan.ID)
+		return fmt.Sprintf(`"farm job retry" cannot continue the job, which lacks the end of its input. The same source continues it only with `+
+			`the farm command that began it. Otherwise "farm job results %s" prints its results, and a new job can take the other inputs`, j.plan.ID)
 	}
 	return fmt.Sprintf(`"farm job retry %s" continues the job with its stored program, also if an earlier release has built that`, j.plan.ID)
 }

@@ -129,16 +129,20 @@ func F(l Line) int { return l.UnitPrice + 1000 }`
 	}
 }
 
-// A job continues as it has begun if its first client has not converted the inputs.
+// A job continues as it has begun if its first client has not converted the inputs. The command converts them as it
+// reads them, so it has other inputs.
 func (x trial) unconvertedJob() {
 	j := x.named(x.withRecords())
 	j.numbers, j.chunk = []int{5, 0}, 1
 	j.flaky, j.records = -1, []any{json.RawMessage(`{"ID":1,"UnitPrice":5}`), json.RawMessage(`{"ID":2,"unit_price":6}`)}
 	must(x.libraryRun(j).Submit(finding.AfterCheck(x.t.Context())))(x.t)
 	for _, w := range ways {
-		e := w.run(x, j)
-		x.wantTotal(j, e)
-		if !strings.Contains(e.said, "continues with") {
+		e, want := w.run(x, j), "the inputs differ"
+		if w.name != "command" {
+			x.wantTotal(j, e)
+			want = "continues with"
+		}
+		if !strings.Contains(e.said, want) {
 			x.t.Errorf("%s says %q", w.name, e.said)
 		}
 	}
