@@ -259,7 +259,7 @@ func runFirstCommand(t *testing.T, binary string) (dir string) {
 
 // TestPagesOnAFarm runs the commands of each page on a farm of its own.
 func TestPagesOnAFarm(t *testing.T) {
-	tier.Nightly(t)
+	tier.Gate(t)
 	bin := t.TempDir()
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)

@@ -46,6 +46,7 @@ func TestReleases(t *testing.T) {
 	})
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {
+			tier.Nightly(t)
 			t.Parallel()
 			lab.testCase(t, name, cases[name], accepted)
 		})

@@ -133,7 +133,7 @@ var places = []place{
 	{pkg: "cmd/farm/internal/lineedit", uses: []string{"internal/base/sys/durable"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/tables/...",
-		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/run/program/deploycheck", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox", "scheduler"}},
+		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/run/program/deploycheck", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox", "namespace/value", "scheduler"}},
 }
 
 // nodePart returns what a part of a node can import: the named other parts, and the packages that all

@@ -15,7 +15,6 @@ import (
 	"farm/api"
 	"farm/internal/dev/faketime"
 	"farm/internal/work/feature"
-	"farm/scheduler"
 	"farm/tasks/internal/fake"
 )
 
@@ -169,7 +168,7 @@ func TestStreamsStateTheLevel(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := strings.Join(metadata.ValueFromIncomingContext(*streamContext.Load(), "user-agent"), ",")
-		if want := fmt.Sprintf("farm-level/%d ", scheduler.NewestLevel); !strings.HasPrefix(got, want) {
+		if want := fmt.Sprintf("farm-level/%d ", feature.Newest); !strings.HasPrefix(got, want) {
 			t.Errorf("the user agent is %q, want the prefix %q", got, want)
 		}
 	})
