@@ -86,7 +86,7 @@ func (l *load) progress() (p progress) {
 	job, err := l.JobHandle("squares").Get(l.ctx)
 	l.must(err)
 	l.must(l.Namespace("ticks").Get(l.ctx, "n", &p.runs))
-	p.rounds, p.inputs = int(loop.Done), int(job.Done)
+	p.rounds, p.inputs = loop.Done, int(job.Done)
 	return p
 }
 
@@ -113,7 +113,7 @@ func (l *load) finish() {
 	if loop == nil || loop.State != tasks.Cancelled {
 		l.t.Fatalf("the stopped loop is %+v: %v", loop, err)
 	}
-	values := hasRounds("the values of the loop", int(loop.Done), "ring")
+	values := hasRounds("the values of the loop", loop.Done, "ring")
 	l.expectOutput(values.what, l.output(l.old, values.command...), values.want)
 
 	schedule, err := l.PauseSchedule(l.ctx, "tick")

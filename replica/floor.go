@@ -36,12 +36,12 @@ func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
 	case errors.Is(err, folder.ErrNoNode) && cfg.Token == nil:
 		return askForOlderNodes(ctx, security.EmptyKeyring(), cfg.ID, nil, cfg.Join)
 	case err != nil: // also for a new node of a secured farm, which gets answers only when it has enrolled its key
-		return nil //nolint:nilerr // see above
+		return nil
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	level, configuration, stateErr := fsm.Peek(cfg.Data)
 	if stateErr != nil || level >= scheduler.FloorLevel {
-		return nil //nolint:nilerr // see above
+		return nil
 	}
 	keys, err := security.ReadKeyring(cfg.Data, f.ID, cfg.Token)
 	if err != nil {
