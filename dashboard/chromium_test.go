@@ -23,7 +23,12 @@ func startChromium(t *testing.T) context.Context {
 		t.Skip("needs chromium")
 	}
 	check(t, err)
+	// Chromium leaves a folder for crash reports, and a socket, whose path must be short.
+	leftovers, err := os.MkdirTemp("", "chromium")
+	check(t, err)
+	atExit = append(atExit, func() { os.RemoveAll(leftovers) })
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
+		chromedp.Env("XDG_CONFIG_HOME="+leftovers, "TMPDIR="+leftovers),
 		chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.WindowSize(960, 540), chromedp.WSURLReadTimeout(patience),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-lcd-text", true),
 		chromedp.Flag("disable-features", "Translate,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess"), // for cheaper navigations

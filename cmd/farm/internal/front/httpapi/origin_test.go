@@ -41,7 +41,9 @@ func TestOpenFarmRefusesWebPages(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		profile := must(os.MkdirTemp(testDir, "chromium"))(t)
-		shown := must(exec.CommandContext(ctx, browser, "--headless", "--no-sandbox", "--disable-background-networking", "--user-data-dir="+profile, "--dump-dom", page.URL).Output())(t)
+		cmd := exec.CommandContext(ctx, browser, "--headless", "--no-sandbox", "--disable-background-networking", "--user-data-dir="+profile, "--dump-dom", page.URL)
+		cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+profile) // for its folder of crash reports
+		shown := must(cmd.Output())(t)
 		if !strings.Contains(string(shown), "<p>blocked blocked</p>") {
 			t.Errorf("the page is %s", shown)
 		}
