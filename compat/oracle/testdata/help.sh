@@ -33,7 +33,7 @@ prepare() {
 		;;
 	'task cancel') ID=$(farm submit --detach --queue mail --delay 1h -c 1) ;;
 	logs)
-		seq 3 | farm map --id night --call Square squares.go || return
+		echo 3 | farm map --id night --call Square squares.go || return
 		ID=$(farm submit --detach --ns c0 -c 'import "fmt"; fmt.Println("sent"); 1') && eventually settled
 		;;
 	'task '*)
