@@ -92,7 +92,7 @@ nightly: ## run the rest for some hours, with a new seed; SEED=N repeats it
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(($$(od -An -N3 -tu4 /dev/urandom) + 2)); \
 	  echo "To repeat this run: make nightly SEED=$$seed"; \
 	  RAPID_SEED=$$seed $(MAKE) -k test-all test-race test-engines test-next-go test-packages \
-	    ALL='-tags slow -p 1 -timeout 4h' RACED='$(RACED_NIGHTLY)'
+	    TAGS='-tags slow' ALL='-p 1 -timeout 4h' RACED='$(RACED_NIGHTLY)'
 
 lint: ## check farm's own rules and the types for macOS and Windows, and run golangci-lint with vet and gofmt
 	$(GO) run ./internal/dev/lint
@@ -140,11 +140,11 @@ check-generate:
 ALL ?= -p 2
 test-all: command
 	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/run/program/host
-	$(GOTEST) $(ALL) ./...
+	$(GOTEST) $(TAGS) $(ALL) ./...
 	$(GOTEST) -tags portable -run '^TestPlain' ./internal/run/sandbox
 
 test-race:
-	$(GOTEST) -race $(QUICK) $(RACE)
+	$(GOTEST) $(TAGS) -race $(QUICK) $(RACE)
 	$(GOTEST) -race $(QUICK) -run '^Test($(NODES))$$' ./replica
 
 # Go's own test programs run as cells, and the vm runs with checked pointers and with freed memory overwritten.

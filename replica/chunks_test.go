@@ -40,6 +40,7 @@ func partsClient(t testing.TB, addr string) api.PartsClient {
 // namespaces removes all chunks.
 func TestLargeValue(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	c := dial(t, n.API())

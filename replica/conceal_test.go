@@ -128,6 +128,7 @@ func clearVarying(m protoreflect.Message) {
 // tasks and schedules that it can get by name.
 func TestForeignDataMakesNoDifference(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	for seed, queues := range [][]string{{"*"}, {"default", "own*"}, {"*"}} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			alone, shared := startTenantFarm(t, queues), startTenantFarm(t, queues)

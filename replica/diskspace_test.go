@@ -80,6 +80,7 @@ func folderSize(dir string) (bytes uint64) {
 // the state file shrinks.
 func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	for _, kind := range []string{consensus.LogStoreWAL, consensus.LogStoreBoltDB} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

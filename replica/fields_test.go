@@ -120,6 +120,7 @@ var validCalls = map[protoreflect.Name]string{
 // Each call with an extreme value in any field gets a final answer, and the stream continues.
 func TestEveryFieldOfCalls(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	t.Parallel()
 	c := dial(t, startNode(t, t.TempDir()).API())
 	c.set("done", "ns", "x", "1")
@@ -168,6 +169,7 @@ func TestEveryFieldOfCalls(t *testing.T) {
 // A report with an extreme value in any field leaves the worker's stream open and its task readable.
 func TestEveryFieldOfReports(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	faketime.Test(t, func(t *testing.T) {
 		n := startFakeNode(t, t.TempDir())
 		c := dial(t, n.API())

@@ -46,6 +46,7 @@ func (c *securedCluster) link(name string, token *credential.Token, level uint64
 // The tests of transactions and large values also pass if the only worker has a token with patterns.
 func TestMachineRunsEveryCell(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	t.Parallel()
 	c := startWithoutWork(newTestCluster(t))
 	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), scheduler.NewestLevel)

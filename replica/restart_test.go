@@ -47,6 +47,7 @@ func startAgain(dir, logStore, id string) error {
 // must start again in each case.
 func TestFirstStartSurvivesEveryCrash(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	for _, kind := range []string{consensus.LogStoreWAL, consensus.LogStoreBoltDB} {
 		t.Run(kind, func(t *testing.T) {
 			r := diskreplay.Record(t, nil, func(dir string, mark func(string)) error {

@@ -85,6 +85,7 @@ func TestKernelOfRHEL9(t *testing.T) {
 // TestOldestKernel repeats tests with the rules that stand in for later versions of Landlock.
 func TestOldestKernel(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	need(t, errors.Join(CheckPrograms(), CheckCommands()))
 	defer func() { maxLandlock = 0 }()
 	maxLandlock = 2

@@ -74,6 +74,7 @@ func repeatOn(t *testing.T, system string, tests ...string) {
 // TestOldKernelWithoutTheSandbox repeats the tests of limits and ends without the calls that Linux 4.18 lacks.
 func TestOldKernelWithoutTheSandbox(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "it ends a process without memory by itself")
 	t.Parallel()
 	repeatOn(t, "old kernel", "EndOfACommand", "NoProcessIsLeft", "SIGTERMComesFirst", "TreeBeyondItsMemoryFailsAlone", "DeletedFilesOfACommandCount",
 		"NothingInheritsTheWorkersDescriptors", "KernelLimitsWhatAProgramMaps", "ProgramBeyondItsMemoryIsKilled", "DeletedFilesOfAProgramCount",

@@ -30,6 +30,7 @@ func Double(n int) int {
 // Neither slow inputs nor a failure in a large batch concern other inputs.
 func TestTroubleInLargeBatches(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "the test repeats one path with many values")
 	u := use(t, func() (*tasks.Program, error) {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(lateTrouble), 0o600); err != nil {

@@ -73,6 +73,7 @@ func TestConformanceOfValues(t *testing.T) {
 
 func TestConformanceOfLimits(t *testing.T) {
 	tier.Nightly(t)
+	tier.NoRace(t, "it ends a process without memory by itself")
 	conform(t, []conformance{
 		{tasks.Map{Call: "Act", Timeout: time.Second}, `"hang"`, 1, ""},
 		{call("Act"), `"stack" "a"`, 1, "stack"},
