@@ -15298,8 +15298,10 @@ type Complete struct {
 	// Only with StepPlace.reports_sprint: encoded outcomes of the member's calls in the last wave, if the leader has not heard them.
 	Notes [][]byte `protobuf:"bytes,1260,rep,name=notes,proto3" json:"notes,omitempty"`
 	// Only with DRAFT_LOST and StepPlace.reports_sprint: the messages of the last wave do not fit into one report.
-	Oversized     bool  `protobuf:"varint,1261,opt,name=oversized,proto3" json:"oversized,omitempty"`
-	Storing       int64 `protobuf:"varint,39,opt,name=storing,proto3" json:"storing,omitempty"` // for a task of a step: the time after took in which the worker has hashed and uploaded chunks
+	Oversized bool `protobuf:"varint,1261,opt,name=oversized,proto3" json:"oversized,omitempty"`
+	// Only with StepPlace.falls_back: the code can wait or import namespaces, the attempt has saved a checkpoint, or messages
+	// follow its removal in a sprint. No stretch can keep that.
+	Undraftable   bool `protobuf:"varint,1262,opt,name=undraftable,proto3" json:"undraftable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15558,11 +15560,11 @@ func (x *Complete) GetOversized() bool {
 	return false
 }
 
-func (x *Complete) GetStoring() int64 {
+func (x *Complete) GetUndraftable() bool {
 	if x != nil {
-		return x.Storing
+		return x.Undraftable
 	}
-	return 0
+	return false
 }
 
 // Condition describes for what an attempt waits, and how it has used the channels of package coord.
@@ -17124,7 +17126,8 @@ type StepPlace struct {
 	// Number of the stretch's tasks before this one in the namespace. With 0, a draft begins from the committed items.
 	Draft         uint64 `protobuf:"varint,31,opt,name=draft,proto3" json:"draft,omitempty"`
 	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                                    // the task runs no code, and reports all changes of the draft
-	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`             // the loop has OpenStep.store_every, so a killed process is no failure, also outside a stretch
+	FallsBack     bool   `protobuf:"varint,37,opt,name=falls_back,json=fallsBack,proto3" json:"falls_back,omitempty"`             // the loop heeds Complete.undraftable
+	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`             // the loop has stretches, so a killed process is no failure, also outside a stretch
 	SurvivesDrain bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"` // the loop stores the draft if its holder drains
 	// In a sprint, rounds of a stretch run without tasks. These fields have its number, which no other sprint has.
 	// Such a task runs no code, and counts for its draft.
@@ -17209,6 +17212,13 @@ func (x *StepPlace) GetDraft() uint64 {
 func (x *StepPlace) GetStores() bool {
 	if x != nil {
 		return x.Stores
+	}
+	return false
+}
+
+func (x *StepPlace) GetFallsBack() bool {
+	if x != nil {
+		return x.FallsBack
 	}
 	return false
 }
@@ -20212,15 +20222,16 @@ type Step struct {
 	Problem  string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // the reason why it does not continue, or empty
 	Work     string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`       // the beginning of its code, or its method
 	// Of a loop. The field done counts only stored rounds.
-	StoreEvery    int64  `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"`         // as in OpenStep
-	RunningRound  uint64 `protobuf:"varint,31,opt,name=running_round,json=runningRound,proto3" json:"running_round,omitempty"`   // the newest round that has begun; it falls after a loss
-	Losses        uint64 `protobuf:"varint,32,opt,name=losses,proto3" json:"losses,omitempty"`                                   // number of times that the rounds after the last store had to be repeated
-	StoredAt      int64  `protobuf:"varint,33,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`               // with store_every: time at which done has last grown
-	Storing       bool   `protobuf:"varint,34,opt,name=storing,proto3" json:"storing,omitempty"`                                 // a store is under way
-	LossesInRow   uint64 `protobuf:"varint,35,opt,name=losses_in_row,json=lossesInRow,proto3" json:"losses_in_row,omitempty"`    // losses since the last stretch that was stored
-	LastLoss      string `protobuf:"bytes,36,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`                // the cause of the newest loss
-	FailedRound   uint64 `protobuf:"varint,37,opt,name=failed_round,json=failedRound,proto3" json:"failed_round,omitempty"`      // a task has failed in this round, and the rounds after done were dropped; otherwise 0
-	StoresBecause string `protobuf:"bytes,38,opt,name=stores_because,json=storesBecause,proto3" json:"stores_because,omitempty"` // the reason why recent rounds were stored in spite of store_every, or empty
+	StoreEvery         int64  `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"`                           // the interval; 0 if each task stores
+	HasDefaultInterval bool   `protobuf:"varint,39,opt,name=has_default_interval,json=hasDefaultInterval,proto3" json:"has_default_interval,omitempty"` // OpenStep.store_every was 0
+	RunningRound       uint64 `protobuf:"varint,31,opt,name=running_round,json=runningRound,proto3" json:"running_round,omitempty"`                     // the newest round that has begun; it falls after a loss
+	Losses             uint64 `protobuf:"varint,32,opt,name=losses,proto3" json:"losses,omitempty"`                                                     // number of times that the rounds after the last store had to be repeated
+	StoredAt           int64  `protobuf:"varint,33,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`                                 // with store_every: time at which done has last grown
+	Storing            bool   `protobuf:"varint,34,opt,name=storing,proto3" json:"storing,omitempty"`                                                   // a store is under way
+	LossesInRow        uint64 `protobuf:"varint,35,opt,name=losses_in_row,json=lossesInRow,proto3" json:"losses_in_row,omitempty"`                      // losses since the last stretch that was stored
+	LastLoss           string `protobuf:"bytes,36,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`                                  // the cause of the newest loss
+	FailedRound        uint64 `protobuf:"varint,37,opt,name=failed_round,json=failedRound,proto3" json:"failed_round,omitempty"`                        // a task has failed in this round, and the rounds after done were dropped; otherwise 0
+	StoresBecause      string `protobuf:"bytes,38,opt,name=stores_because,json=storesBecause,proto3" json:"stores_because,omitempty"`                   // the reason why recent rounds were stored in spite of store_every, or empty
 	// What a loop keeps of its rounds. Not in a LoopList.
 	Value             string       `protobuf:"bytes,50,opt,name=value,proto3" json:"value,omitempty"` // the newest value of the first namespace's part: JSON, unless it is long or not finite
 	ValueRound        uint64       `protobuf:"varint,51,opt,name=value_round,json=valueRound,proto3" json:"value_round,omitempty"`
@@ -20390,6 +20401,13 @@ func (x *Step) GetStoreEvery() int64 {
 		return x.StoreEvery
 	}
 	return 0
+}
+
+func (x *Step) GetHasDefaultInterval() bool {
+	if x != nil {
+		return x.HasDefaultInterval
+	}
+	return false
 }
 
 func (x *Step) GetRunningRound() uint64 {
@@ -22040,7 +22058,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x89\b\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xa1\b\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -22074,8 +22092,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05draft\x18  \x01(\x04R\x05draft\x12\x1b\n" +
 	"\bshortage\x18\xd8\t \x01(\tR\bshortage\x12\x15\n" +
 	"\x05notes\x18\xec\t \x03(\fR\x05notes\x12\x1d\n" +
-	"\toversized\x18\xed\t \x01(\bR\toversized\x12\x18\n" +
-	"\astoring\x18' \x01(\x03R\astoring\"\x96\x01\n" +
+	"\toversized\x18\xed\t \x01(\bR\toversized\x12!\n" +
+	"\vundraftable\x18\xee\t \x01(\bR\vundraftableJ\x04\b'\x10(R\astoring\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -22217,7 +22235,7 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\bR\x11mayKeepLargeFiles\x12\"\n" +
 	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\"\xca\x02\n" +
+	"knowsSteps\"\xe9\x02\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -22227,6 +22245,8 @@ const file_farm_proto_rawDesc = "" +
 	"\astretch\x18\x1e \x01(\x04R\astretch\x12\x14\n" +
 	"\x05draft\x18\x1f \x01(\x04R\x05draft\x12\x16\n" +
 	"\x06stores\x18  \x01(\bR\x06stores\x12\x1d\n" +
+	"\n" +
+	"falls_back\x18% \x01(\bR\tfallsBack\x12\x1d\n" +
 	"\n" +
 	"may_repeat\x18! \x01(\bR\tmayRepeat\x12%\n" +
 	"\x0esurvives_drain\x18\" \x01(\bR\rsurvivesDrain\x12!\n" +
@@ -22477,7 +22497,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xf2\v\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xa4\f\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -22496,7 +22516,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aproblem\x18\f \x01(\tR\aproblem\x12\x12\n" +
 	"\x04work\x18\r \x01(\tR\x04work\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
-	"storeEvery\x12#\n" +
+	"storeEvery\x120\n" +
+	"\x14has_default_interval\x18' \x01(\bR\x12hasDefaultInterval\x12#\n" +
 	"\rrunning_round\x18\x1f \x01(\x04R\frunningRound\x12\x16\n" +
 	"\x06losses\x18  \x01(\x04R\x06losses\x12\x1b\n" +
 	"\tstored_at\x18! \x01(\x03R\bstoredAt\x12\x18\n" +

@@ -43,6 +43,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		return nil
 	})
+	each(effectsPrefix, func(_ string, b []byte) error {
+		_, err := decodeEffects(b)
+		return err
+	})
 	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
 	for _, t := range s.live.where((*TaskRecord).hasFurtherRecords) {
 		bodies.add(t)

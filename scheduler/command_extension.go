@@ -12,17 +12,18 @@ import "farm/internal/wire"
 
 // Tags of the extension. All commands share one range, and write their tags in ascending order.
 const (
-	extAwaited    = 1  // Submit.Awaited
-	extUnreported = 2  // Submit.Unreported
-	extYield      = 9  // Complete.Yield
-	extStep       = 10 // Submit.Step
-	extVote       = 11 // Complete.VotesToStop
-	extDraft      = 12 // Complete.Stretch and Complete.Draft
-	extStoreEvery = 13 // OpenStep.StoreEvery
-	extShortage   = 16 // Complete.Shortage
-	extNotes      = 20 // Complete.Notes
-	extOversized  = 21 // Complete.Oversized
-	extNewest     = extOversized
+	extAwaited     = 1  // Submit.Awaited
+	extUnreported  = 2  // Submit.Unreported
+	extYield       = 9  // Complete.Yield
+	extStep        = 10 // Submit.Step
+	extVote        = 11 // Complete.VotesToStop
+	extDraft       = 12 // Complete.Stretch and Complete.Draft
+	extStoreEvery  = 13 // OpenStep.StoreEvery
+	extShortage    = 16 // Complete.Shortage
+	extNotes       = 20 // Complete.Notes
+	extOversized   = 21 // Complete.Oversized
+	extUndraftable = 22 // Complete.Undraftable
+	extNewest      = extUndraftable
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -155,6 +156,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.Oversized {
 		w.put(extOversized, nil)
 	}
+	if c.Undraftable {
+		w.put(extUndraftable, nil)
+	}
 	return w.out
 }
 
@@ -177,6 +181,8 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 		return len(c.Notes) > 0
 	case extOversized:
 		c.Oversized = true
+	case extUndraftable:
+		c.Undraftable = true
 	default:
 		return false
 	}

@@ -227,7 +227,7 @@ func (x *stepRecord) createsParts() bool {
 	case x.resumeFrom != 0, x.round > x.done && x.lacksParts() && !x.refused:
 		return true
 	}
-	return !x.needsRepair() && !x.stopping && x.round < x.rounds
+	return !x.needsRepair() && !x.stopsAfterRound() && x.round < x.rounds
 }
 
 // needsItsToken reports whether a loop runs, or can go on when its failed tasks are retried. A stopped

@@ -61,6 +61,7 @@ func (s *State) changeStep(c *ChangeStep) Result {
 		if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first part
 			x.round, x.refusal, x.refused = x.done, "", false
 		}
+		x.shortenCatchUp()
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0

@@ -27,9 +27,15 @@ import (
 // last stored round while round goes on (see steps_stretch.go).
 
 func (x *stepRecord) hasSucceeded() bool { return x.agreed || x.done == x.rounds }
-func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round && x.failed == 0 }
-func (x *stepRecord) needsRepair() bool  { return x.failed > 0 || x.refused }
-func (x *stepRecord) lacksParts() bool   { return x.created < uint64(len(x.group)) }
+func (x *stepRecord) isStopped() bool {
+	return x.stopsAfterRound() && x.done == x.round && x.failed == 0
+}
+func (x *stepRecord) hasFailed() bool   { return x.failed > 0 && !x.defersFailure() }
+func (x *stepRecord) needsRepair() bool { return x.hasFailed() || x.refused }
+func (x *stepRecord) lacksParts() bool  { return x.created < uint64(len(x.group)) }
+
+// stopsAfterRound reports whether a stop lets no further round begin. A loop first catches up to a failure.
+func (x *stepRecord) stopsAfterRound() bool { return x.stopping && !x.isCatchingUp() }
 
 // withholdStalled withholds the messages behind those that have just failed.
 func (s *State) withholdStalled(x *stepRecord) {
@@ -44,12 +50,19 @@ func (s *State) advanceLoop(x *stepRecord) {
 		return
 	}
 	s.withholdStalled(x)
+	hasEndedWave := !x.lacksParts() && x.inWave[x.wave] == 0
+	if hasEndedWave && x.stretch.withheld.count > 0 {
+		x.stretch.wanted = byEffect
+		x.stretch.explain(byEffect)
+		s.steps.beginStore(x, s.moment())
+		return
+	}
 	isComplete := x.live == 0 && !x.lacksParts() && !x.needsRepair()
 	if x.round > x.done && isComplete {
 		s.endRound(x)
 	}
 	if x.round == x.done {
-		if x.hasSucceeded() || x.stopping || x.failed > 0 {
+		if x.hasSucceeded() || x.stopsAfterRound() || x.hasFailed() {
 			return
 		}
 		seats := s.footholds.prepareStretch(x, s.moment())
@@ -80,11 +93,12 @@ func (s *State) endRound(x *stepRecord) {
 		s.endDraftedRound(x)
 		return
 	}
+	s.holders.measureRound(x, s.moment())
 	x.stretch.shortage.countRound()
 	p := &x.stretch.pace
 	p.stopClock(s.Clock, &p.round, &p.store) // an ordinary round stores each member too
 	s.steps.storeRounds(x, x.round, s.moment())
-	x.agreed = x.allHaveVoted()
+	x.agreed = x.allHaveVoted() && x.failed == 0 // the rounds before a failure had no such vote
 }
 
 // storeRounds records that the namespaces show all rounds up to done.
@@ -126,7 +140,9 @@ func (x *stepRecord) beginRound(at moment) {
 // resetRound lets the present round begin with the creation of its parts.
 func (x *stepRecord) resetRound() {
 	x.created, x.wave, x.resumed = 0, 0, 0
-	x.stretch.failedRound = 0
+	if x.failed == 0 {
+		x.stretch.failedRound = 0
+	}
 	for i := range x.members {
 		x.members[i] &^= memberVoted
 	}

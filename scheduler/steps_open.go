@@ -21,8 +21,8 @@ type OpenStep struct {
 	// Task is the part of a loop, without ID and namespace. With Resume, the failed messages run again
 	// with its program and options. A plain step has it only for that purpose.
 	Task *Submit
-	// StoreEvery is the time in nanoseconds after which a loop stores its variables. With 0, each task
-	// stores them. Other values need feature level 10, see steps_stretch.go.
+	// StoreEvery is the time in nanoseconds after which a loop stores its variables, see steps_stretch.go. It needs feature
+	// level 10, unless it is 0. That means the default, or ordinary rounds if the loop has begun below the level defaultStretches.
 	StoreEvery int64
 }
 
@@ -131,7 +131,10 @@ func (x *stepRecord) hasLeftNothing(tasks taskTable) bool {
 func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
 	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
 	x.by, x.began, x.rounds = s.access.actor, s.Clock, c.Rounds
-	x.stretch.every = c.StoreEvery
+	x.stretch.cadence.hasDefault = x.isLoop() && s.Level >= defaultStretches
+	if x.isLoop() {
+		x.stretch.setInterval(c.StoreEvery, c.Task, s.Level)
+	}
 	if r := firstRefusal(s.claimIDs(c, x), s.steps.spaceForStep(x)); r.Code != OK {
 		return r
 	}
@@ -251,10 +254,9 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	}
 	s.steps.reopen(x, s.Clock)
 	s.namespaces.markResets(x)
-	if losesInterval := x.stretch.every != 0 && c.StoreEvery == 0; losesInterval && s.Level >= lastingArguments {
+	if losesInterval := x.stretch.statedInterval() != 0 && c.StoreEvery == 0; losesInterval && s.Level >= lastingArguments {
 		x.hadInterval = true
 	}
-	x.stretch.setInterval(c.StoreEvery, isStill)
 	x.rounds, x.stopping = c.Rounds, false
 	if s.Level >= restartedScripts {
 		s.Order++
@@ -264,7 +266,9 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 		x.refusal, x.refused = "", false
 		s.setStepTask(x, task)
 		x.beginResume(s.Order)
+		x.stretch.forgetCode()
 	}
+	x.stretch.setInterval(c.StoreEvery, x.task, s.Level)
 	return Result{Code: OK}
 }
 

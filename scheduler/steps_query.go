@@ -144,24 +144,6 @@ func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
 	return s.steps.partsIn[namespace] > 0, loops
 }
 
-// LoopWithoutStretches returns the ID and the round of a task's loop, if that loop stores after each
-// task although it could have OpenStep.StoreEvery. Otherwise the ID is empty.
-func (s *State) LoopWithoutStretches(task string) (id string, round uint64) {
-	t := s.tasks.byID[task]
-	if t == nil {
-		return "", 0
-	}
-	x := s.steps.of(t)
-	if x == nil || !x.isLoop() || x.stretch.every != 0 {
-		return "", 0
-	}
-	withFlag := &OpenStep{Rounds: x.rounds, StoreEvery: second}
-	if storeEveryAllowed(withFlag, x.task, s.Level).Code != OK || s.DeploymentOf(t.Namespace) != nil {
-		return "", 0
-	}
-	return x.id, x.round
-}
-
 // RoundOf returns the round of a live task from 1, the group of its step, and the position of its
 // namespace there or -1. The round is 0 if the task has no step.
 func (s *State) RoundOf(t *TaskRecord) (round uint64, position int, group []string) {

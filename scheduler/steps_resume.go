@@ -76,6 +76,10 @@ func (r *retentionStore) isReplyToRemoved(t *TaskRecord) bool {
 // skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be nil.
 func (s *State) skipMessage(t *TaskRecord) Result {
 	switch {
+	case t != nil && s.steps.standsForMessage(t):
+		s.steps.of(t).stretch.catchUp.isSkipped = true
+		s.steps.repairSpoilt(t, &s.retention, s.moment())
+		return Result{Code: OK}
 	case t == nil || !t.stallsLoop() || t.isPart():
 		return refuse(NotFound, "no loop waits for such a message")
 	case s.steps.isSpoilt(t): // the repeated rounds would send it again
@@ -89,10 +93,11 @@ func (s *State) skipMessage(t *TaskRecord) Result {
 // neededByLoop refuses the removal of a failed task for which a loop waits.
 func (l *stepStore) neededByLoop(t *TaskRecord, level uint64) Result {
 	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
-	if level < skippedMessages || t.isPart() {
+	switch {
+	case l.standsForMessage(t):
+	case level < skippedMessages || t.isPart():
 		return refuse(Conflict, text, t.link().id, t.ID)
-	}
-	if l.isSpoilt(t) {
+	case l.isSpoilt(t):
 		return refuse(Conflict, text+"; to lose only this message, first resume the loop without --store-every", t.link().id, t.ID)
 	}
 	return refuse(Conflict, text+`; to lose this message for good and continue, remove it by its ID with --force`, t.link().id, t.ID)

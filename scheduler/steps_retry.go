@@ -20,6 +20,6 @@ func (s *State) RetryOfLoop(id, by string) (*OpenStep, Result) {
 		return nil, refuse(Conflict, "loop %s has been stopped for so long that farm has released its program and files: "+
 			"repeat its command with --id %[1]s", id)
 	}
-	c := &OpenStep{ID: id, Group: x.group, Resume: true, Rounds: x.rounds, Task: x.task.asStepTask(), StoreEvery: x.stretch.every}
+	c := &OpenStep{ID: id, Group: x.group, Resume: true, Rounds: x.rounds, Task: x.task.asStepTask(), StoreEvery: x.stretch.statedInterval()}
 	return c, Result{Code: OK}
 }

@@ -131,10 +131,15 @@ func (l *stepStore) endSprint(x *stepRecord, end *SprintEnd, at moment) {
 	h.pace.since = max(at.now-end.Elapsed, 1)
 	x.resetRound()
 	if end.IsFull {
-		j := l.journals.of(x, at.level)
-		j.addWarnings([]JournalEntry{{Round: x.round, Kind: entryNotice, Text: fullWaveNotice, Scope: x.scopeOfCall(0, true)}})
-		j.save()
+		l.journalNotice(x, fullWaveNotice, at.level)
 	}
+}
+
+// journalNotice gives the user of a loop a warning of farm.
+func (l *stepStore) journalNotice(x *stepRecord, text string, level uint64) {
+	j := l.journals.of(x, level)
+	j.addWarnings([]JournalEntry{{Round: x.round, Kind: entryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
+	j.save()
 }
 
 // scopeOfCall returns the scope that a call of a sprint would have as a task.

@@ -68,7 +68,7 @@ func (l *stepStore) judgeForSprint(t *TaskRecord, c *Complete, level uint64) {
 // considerSprint lets the tasks of a round that has just begun open a sprint, if they can.
 func (s *State) considerSprint(x *stepRecord) {
 	h := &x.stretch
-	mayPay := x.round > h.rest.until && x.round < x.rounds
+	mayPay := x.round > h.rest.until && x.round < x.lastOfStretch()
 	if s.Level < sprintedRounds || h.phase != drafting || !mayPay {
 		return
 	}
@@ -165,12 +165,6 @@ func (d *draftHolders) holdersOf(x *stepRecord) (holders []*Worker, areAll bool)
 		}
 	}
 	return holders, true
-}
-
-// misplacesOpening reports whether a task would open a sprint on a worker that would run its code instead.
-// Such a worker has joined after the task was created.
-func (l *stepStore) misplacesOpening(t *TaskRecord, w *Worker) bool {
-	return l.of(t).opensSprint(t) && !w.knowsSprints()
 }
 
 // beginSprint follows the success of all opening tasks, and reports whether the leader takes over. If

@@ -376,6 +376,9 @@ const (
 	tagSprint      = 30
 	tagSprintRest  = 31
 	tagFoothold    = 35
+	tagCadence     = 40
+	tagWithheld    = 41
+	tagCatchUp     = 42
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -405,6 +408,15 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.foothold.exists() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFoothold), x.foothold.append(nil))
 	}
+	if c := &x.stretch.cadence; *c != (cadence{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.append(nil))
+	}
+	if e := &x.stretch.withheld; e.count > 0 {
+		b = wire.AppendBytes(wire.AppendUint(b, tagWithheld), e.append(nil))
+	}
+	if c := &x.stretch.catchUp; *c != (catchUp{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.append(nil))
+	}
 	return b
 }
 
@@ -427,6 +439,12 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.stretch.rest = readSprintRest(value)
 	case tagFoothold:
 		x.foothold.read(value)
+	case tagCadence:
+		x.stretch.cadence = readCadence(value)
+	case tagWithheld:
+		x.stretch.withheld = readWithheldEffects(value)
+	case tagCatchUp:
+		x.stretch.catchUp = readCatchUp(value)
 	default:
 		return wire.ErrCorrupt
 	}

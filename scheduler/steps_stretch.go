@@ -7,7 +7,7 @@ import (
 )
 
 // A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a loop
-// with OpenStep.StoreEvery runs many rounds as a stretch, which is one transaction of its group. The
+// runs many rounds as a stretch, which is one transaction of its group. The
 // reports of a stretch carry messages and votes, but no items. The changes of each member stay on its
 // holder, as a draft, until a store commits all drafts together. No namespace ever rolls back.
 //
@@ -24,14 +24,17 @@ import (
 // stepProgress.done counts only stored rounds. So an open stretch looks like one long round to the other
 // rules: its loop has neither succeeded nor stopped.
 //
+//	steps_stretch_interval.go  the default interval, and the fallback to ordinary rounds
 //	steps_stretch_store.go     the store
-//	steps_stretch_loss.go      losses and failures
+//	steps_stretch_effects.go   timers and other effects, which wait for the store
+//	steps_stretch_loss.go      losses
+//	steps_stretch_failure.go   the loop catches up to a task that has failed
 //	steps_stretch_end.go       workers that leave on purpose
 //	steps_stretch_stranded.go  rounds that such a worker would await in vain
 //	steps_foothold_layout.go   the holders of the members, and workers that join
 //	steps_stretch_patience.go  workers that are silent
 //	steps_stretch_gate.go      other work in a member
-//	steps_stretch_check.go     what a loop with stretches cannot do
+//	steps_stretch_check.go     the checks of commands and reports
 //	steps_stretch_memory.go    drafts that do not fit into a worker
 //	steps_stretch_record.go    the record, and the queries
 //	steps_sprint.go            rounds that run outside the log
@@ -64,6 +67,12 @@ const (
 	bySpareWorker
 
 	byTurn storeCause = 15
+
+	byEffect        storeCause = 20
+	byLongRound     storeCause = 21
+	byRepeatedRound storeCause = 22
+	byEarlyWorker   storeCause = 23
+	byOpenWorker    storeCause = 24
 )
 
 // Limits of stretches.
@@ -74,17 +83,18 @@ const (
 
 // stretches has the stored facts about the stretches of one loop. It is zero for a loop that never had any.
 type stretches struct {
-	every    int64 // see OpenStep.StoreEvery
+	every    int64 // the interval; 0 if all rounds are ordinary
 	storedAt int64 // log time at which done has last grown
 	proven   bool  // a round has succeeded since the start, the last loss and the last resumption
 
 	// These fields describe the open stretch.
-	phase  stretchPhase
-	number uint64     // no other stretch of the farm has it
-	began  int64      // log time
-	drafts []uint64   // accepted tasks, by position
-	cursor uint64     // members that the phase has dealt with
-	wanted storeCause // a reason that a task has given
+	phase    stretchPhase
+	number   uint64     // no other stretch of the farm has it
+	began    int64      // log time
+	drafts   []uint64   // accepted tasks, by position
+	cursor   uint64     // members that the phase has dealt with
+	wanted   storeCause // a reason that a task has given; from the level defaultStretches on, also in an ordinary round
+	withheld withheldEffects
 
 	// These fields explain a slow loop to its user.
 	cause  storeCause // of the last early store or ordinary round
@@ -95,7 +105,9 @@ type stretches struct {
 	sprint sprint
 	rest   sprintRest
 
-	pace loopPace
+	pace    loopPace
+	cadence cadence
+	catchUp catchUp
 	losses
 }
 
@@ -110,13 +122,10 @@ func (h *stretches) enter(phase stretchPhase) { h.phase, h.cursor = phase, 0 }
 // dueAt returns the log time from which the open stretch begins no further round.
 func (h *stretches) dueAt() int64 { return h.began + h.every>>h.halvings }
 
-// setInterval follows a repeated command of the loop. With hasNewTask, the code may have changed.
-func (h *stretches) setInterval(every int64, hasNewTask bool) {
-	h.every = every
-	h.proven = h.proven && !hasNewTask
-	if !h.isUsed() {
-		*h = stretches{} // as after decoding
-	}
+// forgetCode follows a command that may have changed the code of a loop.
+func (h *stretches) forgetCode() {
+	h.proven = false
+	h.catchUp.ordinaryUntil = min(h.catchUp.ordinaryUntil, h.catchUp.last+1)
 }
 
 // explain records the cause for which a round was stored, or that it had none.
@@ -143,12 +152,19 @@ func (l *stepStore) stretchOf(t *TaskRecord) *stepRecord {
 // any two losses, and the ordinary rules find a task that kills its worker, or a value that cannot be stored.
 func (s *State) beginStretch(x *stepRecord) {
 	h := &x.stretch
+	lastRound := h.wanted
+	if s.Level >= defaultStretches {
+		h.wanted = noCause
+	}
 	if h.every == 0 || !h.proven {
 		return
 	}
 	cause := s.obstacleToStretch(x)
 	if cause == noCause && x.mayGetEndingWorker(s.workers.list, s.moment()) {
 		cause = byEndingWorker
+	}
+	if cause == noCause && s.Level >= defaultStretches {
+		cause = x.fallback(lastRound, s.workers.list)
 	}
 	if cause != noCause {
 		h.explain(cause)
@@ -197,13 +213,14 @@ func (s *State) endDraftedRound(x *stepRecord) {
 	}
 	x.wave = max(x.wave, h.sprint.wave) // the next layout asks whether the round has sent messages
 	h.sprint = sprint{}
+	s.holders.measureRound(x, s.moment())
 	h.pace.stopClock(s.Clock, &h.pace.round)
 	cause := h.wanted
 	if cause == noCause {
 		cause = s.obstacleToStretch(x)
 	}
 	h.explain(cause)
-	isLast := x.stopping || x.round == x.rounds || x.allHaveVoted()
+	isLast := x.stopsAfterRound() || x.round >= x.lastOfStretch() || x.allHaveVoted()
 	isDue := s.Clock >= h.dueAt()
 	if isLast || isDue || cause != noCause {
 		s.steps.beginStore(x, s.moment())
@@ -224,21 +241,27 @@ func (s *State) advanceStretch(x *stepRecord) bool {
 	return x.stretch.phase == closed || (x.stretch.phase == drafting && !x.stretch.isIn(sprinting))
 }
 
-// applyToStretch deals with a report that is a loss, or a part of a store. checked is the result of its checks.
-func (s *State) applyToStretch(t *TaskRecord, c *Complete, checked Result) (r Result, isDealtWith bool) {
+// applyToStretch deals with a report that ends a stretch, has effects to withhold, or is a part of a store.
+// n is the namespace in which its task has run, or nil.
+func (s *State) applyToStretch(t *TaskRecord, c *Complete, n *NamespaceRecord, v verdict) (r Result, isDealtWith bool) {
 	s.steps.recordShortage(t, c, s.moment())
+	s.steps.measureTask(t, c, s.blobs.chunks, s.moment())
 	x := s.steps.stretchOf(t)
-	if x == nil {
+	switch {
+	case x == nil:
 		return r, false
-	}
-	if cause := x.lossInReport(t, c, checked); cause != "" {
-		s.steps.loseStretch(x, cause, s.Clock)
+	case s.holders.dropSpoilt(x, t, c, v.checked, s.moment()):
 		return refuse(Stale, "the stretch of task %s is lost", t.ID), true
-	}
-	if !x.isStoreTask(t) {
+	case x.isStoreTask(t):
+		s.acceptStore(x, t, c)
+	case v.succeeds() && x.withholdsEffects(t, c, s.moment()):
+		s.carryOutVerdict(t, n, s.steps.withholdEffects(x, t, v, s.blobs.chunks))
+		if c.Removes {
+			x.followRemoval(t.Namespace)
+		}
+	default:
 		return r, false
 	}
-	s.acceptStore(x, t, c)
 	return Result{Code: OK, Order: t.Order}, true
 }
 
@@ -252,15 +275,21 @@ func (s *State) keepChanges(n *NamespaceRecord, t *TaskRecord, c *Complete) {
 	}
 	h := &x.stretch
 	h.drafts[x.positions[t.Namespace]]++
-	if c.Files != nil && h.wanted == noCause { // frames and models should not wait for the interval
-		h.wanted = byFiles
+	if c.Files != nil { // frames and models should not wait for the interval
+		h.want(byFiles)
 	}
 }
 
 // followMessage asks for a store before the wave of a new message, unless that can run on a draft.
-func (x *stepRecord) followMessage(t *TaskRecord) {
-	if x.stretch.phase == drafting && !x.suitsDraft(t) {
-		x.stretch.wanted = byMessage
+func (x *stepRecord) followMessage(t *TaskRecord, level uint64) {
+	h, fallsBack := &x.stretch, level >= defaultStretches
+	matters := h.phase == drafting || (fallsBack && h.every != 0)
+	if !matters {
+		return
+	}
+	bringsCode := fallsBack && kinds.HasSource(t.Body) // no worker has checked whether it can wait
+	if bringsCode || !x.suitsDraft(t) {
+		h.wanted = byMessage
 	}
 }
 
@@ -293,6 +322,16 @@ func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 	s.steps.loseStretch(s.steps.stretchOf(t), describeLostHolder(n.Name), s.Clock)
 	s.skip(t)
 	return false
+}
+
+// misplacesDraft reports whether a task would begin a draft or a sprint on a worker that cannot keep it.
+// Such a worker has joined after the stretch began.
+func (l *stepStore) misplacesDraft(t *TaskRecord, w *Worker) bool {
+	x := l.stretchOf(t)
+	if x == nil {
+		return false
+	}
+	return (x.opensSprint(t) && !w.knowsSprints()) || x.objectionTo(w) != noCause
 }
 
 func describeLostHolder(member string) string {

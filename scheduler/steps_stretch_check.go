@@ -9,7 +9,7 @@ import (
 
 // Only committed state may act outside the group of a loop. A message waits for its wave anyway, so a store
 // can come before it. But some effects begin with the report itself, and no drop could take them back.
-// They fail in ordinary rounds too, or the fate of a program would depend on the times of the stores.
+// Below the level defaultStretches, they fail their task. From then on, see steps_stretch_effects.go.
 
 // storeEveryAllowed checks OpenStep.StoreEvery for a loop with the given part.
 func storeEveryAllowed(c *OpenStep, part *Submit, level uint64) Result {
@@ -29,6 +29,7 @@ func storeEveryAllowed(c *OpenStep, part *Submit, level uint64) Result {
 	case actsOutside(o.Needs):
 		return refuse(Invalid, "with --store-every (StoreEvery) rounds can repeat, so they get no grant for the network or for writing: "+
 			"leave out one of the two, or keep the files that the rounds create")
+	case level >= defaultStretches: // such loops have ordinary rounds, see mayRepeat
 	case len(o.imports()) > 0:
 		return refuse(Invalid, "a loop with --store-every (StoreEvery) cannot import namespaces: send messages, or leave out the flag")
 	case o.FailAfterLosses > 0:
@@ -55,7 +56,7 @@ func (l *stepStore) stretchesAllow(t *TaskRecord, c *Complete, at moment) Result
 	if h.isOpen() && !x.isStoreTask(t) && !c.Delta.Empty() {
 		return refuse(Invalid, "the worker reported variables between two stores")
 	}
-	if deed := earlyEffect(t, c, at); deed != "" {
+	if deed := earlyEffect(t, c, at); deed != "" && at.level < defaultStretches {
 		return refuse(Invalid, "a loop with --store-every (StoreEvery) cannot %s: resume it without that flag", deed)
 	}
 	return Result{Code: OK}

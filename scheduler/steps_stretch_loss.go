@@ -9,9 +9,7 @@ import (
 // it. So a loss drops all tasks, votes and deltas of the stretch, and the loop continues after its stored
 // round. Each loss halves the interval, and each store doubles it again.
 //
-// A task that fails has spoilt its draft, so it drops the stretch too. Repeating the rounds in silence would
-// hide a random failure. So the task stays as a failure of the loop, unless it has retries left. Its repair
-// only removes it: the rounds that had led to it are gone, and will create it again.
+// A task that fails drops the stretch too, see steps_stretch_failure.go.
 
 // maxLossCause is the greatest length of losses.lastLoss in characters.
 const maxLossCause = 300
@@ -24,7 +22,7 @@ type losses struct {
 	lastLoss string
 
 	failedRound  uint64 // the failed tasks of the loop belong to this dropped round; otherwise 0
-	retriedRound uint64 // the round of the last failure that has used a retry
+	retriedRound uint64 // below the level defaultStretches: the round of the last failure that has used a retry
 	retries      uint64 // used in that round
 
 	// A repeated round has new task IDs. The parts after renamedAfter have suffix in place of the
@@ -71,6 +69,30 @@ func (l *stepStore) isDropped(t *TaskRecord) bool {
 	return x != nil && (x.stretch.phase == lost || x.stretch.phase == discarding)
 }
 
+// dropSpoilt gives up a stretch that cannot take the report of one of its tasks, and reports whether it has.
+// checked is the result of the report's checks.
+func (d *draftHolders) dropSpoilt(x *stepRecord, t *TaskRecord, c *Complete, checked Result, at moment) bool {
+	hasRunCode := at.level >= defaultStretches && !x.isStoreTask(t)
+	hasRetry := c.Status == Failure && checked.Code == OK && t.Retries > 0 && !t.Cancelling
+	switch {
+	case hasRunCode && d.outgrowsStretch(x, t, c, d.namespaces.get(t.Namespace)):
+		d.steps.repeatRound(x, maxRounds, at.now)
+		return true
+	case hasRunCode && hasRetry:
+		d.steps.retryInStretch(x, t, c, at.now)
+		return true
+	}
+	cause := x.lossInReport(t, c, checked)
+	if cause == "" {
+		return false
+	}
+	if hasRunCode && c.Status == DraftLost { // the round may be to blame, for example if it needs too much memory
+		x.catchUpToRound(x.round)
+	}
+	d.steps.loseStretch(x, cause, at.now)
+	return true
+}
+
 // lossInReport returns the cause for which the report of a task in a stretch is a loss, or "".
 // checked is the result of the report's checks.
 func (x *stepRecord) lossInReport(t *TaskRecord, c *Complete, checked Result) string {
@@ -107,31 +129,21 @@ func (x *stepRecord) usesRetry(t *TaskRecord) bool {
 }
 
 // leaveStretch follows the end of a task in a loop, before leaveStep counts it.
-func (l *stepStore) leaveStretch(x *stepRecord, t *TaskRecord, now int64) {
+func (l *stepStore) leaveStretch(x *stepRecord, t *TaskRecord, at moment) {
 	h := &x.stretch
 	switch {
 	case x.isStoreTask(t) && t.State == Succeeded:
 		t.link().void = true
 	case x.isStoreTask(t):
 		t.link().void = true
-		l.loseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", now)
+		l.loseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", at.now)
 	case l.isDropped(t), x.opensSprint(t) && t.State == Succeeded:
 		t.link().void = true
 	case t.State != Succeeded && h.canBeLost():
-		h.failedRound = x.round
-		l.abandonStretch(x, now)
+		l.failInStretch(x, t, at)
+	case t.State == Failed && h.catchUp.isSkipped && x.continuesFailure(t):
+		t.link().void, h.catchUp.isSkipped = true, false
 	}
-}
-
-// isSpoilt reports whether a finished task has failed in a stretch that was dropped.
-func (l *stepStore) isSpoilt(t *TaskRecord) bool {
-	return t.stallsLoop() && l.of(t).stretch.failedRound != 0
-}
-
-// repairSpoilt lets the loop of such a task repeat its rounds.
-func (l *stepStore) repairSpoilt(t *TaskRecord, retention *retentionStore, at moment) {
-	l.uncountFailure(t, at.now)
-	retention.forgetFinished(t, at)
 }
 
 // revokeStretch takes the drafts of a lost stretch from their workers. Each member gets a new epoch
@@ -175,9 +187,10 @@ func (s *State) dropStretch(x *stepRecord) {
 			s.retention.forgetPart(x, round, int(h.cursor), s.moment())
 		}
 	}
+	s.steps.takeEffects(x, s.blobs.chunks)
 	s.Order++
 	h.renamedAfter, h.keptSuffix, h.suffix = x.done, x.suffixOf(x.done), s.Order
-	h.proven = false
+	h.proven = x.isCatchingUp() && h.inRow == 0 // an ordinary round could fail halfway
 	h.pace.since = 0
 	h.enter(closed)
 	s.steps.journalDropped(x, x.done, s.Level)

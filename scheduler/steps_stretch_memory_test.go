@@ -62,12 +62,3 @@ func TestLossesForMemoryBecomeRarer(t *testing.T) {
 	s.wantNextStretch(1+3*roundsAfterShortage, 2)
 	s.wantSuccess()
 }
-
-func TestLoopWithoutStretchesIgnoresAShortage(t *testing.T) {
-	s := newStretchSceneOfLevel(t, heededShortages)
-	s.do(loopOf(3, false))
-	s.reportShortage(Success)
-	if x := s.state.steps.loops[0]; x.stretch.shortage.lasts() {
-		t.Errorf("the loop has the shortage %+v", x.stretch.shortage)
-	}
-}

@@ -15,7 +15,7 @@ func (h *stretches) numbers() []*uint64 {
 }
 
 // isUsed reports whether a loop has or has had stretches. Otherwise it stores nothing about them.
-func (h *stretches) isUsed() bool { return h.every != 0 || h.number != 0 }
+func (h *stretches) isUsed() bool { return h.every != 0 || h.number != 0 || h.cadence.hasDefault }
 
 func (h *stretches) append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.every), h.storedAt), h.began)
@@ -43,11 +43,12 @@ func (h *stretches) read(r *wire.Reader) {
 
 // Draft tells a worker on which variables a task of a loop runs.
 type Draft struct {
-	Stretch uint64  // 0 if the task starts from the committed items, and reports its changes
-	Count   uint64  // tasks of the stretch that run in the namespace before this one
-	Stores  bool    // the task runs no code, and reports the changes of the whole stretch
-	Cell    *Submit // the part of the loop, if it has OpenStep.StoreEvery and the task runs in its group; do not change it
-	Lender  *Submit // that part, if the task gets its arguments
+	Stretch   uint64  // 0 if the task starts from the committed items, and reports its changes
+	Count     uint64  // tasks of the stretch that run in the namespace before this one
+	Stores    bool    // the task runs no code, and reports the changes of the whole stretch
+	Cell      *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
+	Lender    *Submit // that part, if the task gets its arguments
+	FallsBack bool    // the loop heeds Complete.Undraftable
 
 	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
 	OpensSprint, ReportsSprint uint64
@@ -68,8 +69,9 @@ func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 	}
 	d.Lender = x.task
 	h := &x.stretch
-	if h.every != 0 || h.isOpen() {
-		d.Cell = x.task
+	mayActOutside := h.cadence.isDefault && t.canActOutside(s.workers.get(t.Worker))
+	if (h.every != 0 && !mayActOutside) || h.isOpen() {
+		d.Cell, d.FallsBack = x.task, s.Level >= defaultStretches
 	}
 	if h.isOpen() {
 		ahead := slices.Index(s.namespaces.getOrEmpty(t.Namespace).tasks, t) // these were assigned before it
@@ -98,14 +100,16 @@ func (s *State) DraftHolder(namespace string, stretch uint64) string {
 
 // StretchInfo describes the stores of a loop.
 type StretchInfo struct {
-	StoreEvery   int64  // as in OpenStep
+	StoreEvery   int64  // the interval; 0 if all rounds are ordinary
+	IsDefault    bool   // no command has set it
 	StoredAt     int64  // log time at which Done has last grown; only with StoreEvery
 	RunningRound uint64 // the newest that has begun; it falls after a loss
 	Storing      bool
 
 	Losses, LossesInRow uint64 // the second counts from the last store
 	LastLoss            string
-	FailedRound         uint64 // a task has failed in this round, and the rounds after Done were dropped; or 0
+	FailedRound         uint64 // a task has failed in this round of a stretch, which was dropped; or 0
+	CatchesUp           bool   // the loop repeats the rounds before FailedRound, and will fail afterwards
 	StoresBecause       string // the reason why the last rounds were all stored, or empty
 }
 
@@ -123,6 +127,11 @@ var storeCauses = map[storeCause]string{
 	byDrainingWorker: "its workers are drained or stop",
 	bySpareWorker:    "further workers can take its namespaces",
 	byTurn:           "other work has its turn on its workers",
+
+	byEffect:        "its code sets timers, sends requests, chooses IDs, saves checkpoints, or can wait or import namespaces",
+	byRepeatedRound: "a task has failed, or has done what only a stored round can do",
+	byEarlyWorker:   "a worker runs an earlier release",
+	byOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
 }
 
 func (x *stepRecord) describeStretches() StretchInfo {
@@ -130,8 +139,9 @@ func (x *stepRecord) describeStretches() StretchInfo {
 	v := StretchInfo{StoreEvery: h.every, StoredAt: h.storedAt, RunningRound: x.round, Storing: h.phase == storing || h.phase == committing,
 		Losses: h.count, LossesInRow: h.inRow, LastLoss: h.lastLoss}
 	if x.failed > 0 {
-		v.FailedRound = h.failedRound
+		v.FailedRound, v.CatchesUp = h.failedRound, x.defersFailure()
 	}
+	v.IsDefault = h.cadence.isDefault
 	if h.every != 0 && h.streak >= explainedStreak {
 		v.StoresBecause = storeCauses[h.cause]
 	}

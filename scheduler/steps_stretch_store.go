@@ -45,6 +45,10 @@ func (x *stepRecord) storeID(position int) string {
 func (s *State) advanceStore(x *stepRecord) {
 	h := &x.stretch
 	for h.cursor < uint64(len(x.group)) && s.mayDo(stepping) {
+		if x.members[h.cursor]&memberLeaves != 0 {
+			h.cursor++
+			continue
+		}
 		task, r := s.partOf(x, int(h.cursor))
 		task.ID = x.storeID(int(h.cursor))
 		if r.Code == OK && s.Task(task.ID) != nil {
@@ -57,7 +61,7 @@ func (s *State) advanceStore(x *stepRecord) {
 		h.cursor++
 	}
 	if h.cursor == uint64(len(x.group)) && x.parts == 0 {
-		h.enter(committing)
+		s.decideStore(x)
 	}
 }
 
@@ -114,7 +118,14 @@ func (s *State) advanceCommit(x *stepRecord) {
 	}
 	s.releaseMembers(x)
 	h.enter(closed)
+	if h.pace.since != 0 {
+		h.adaptInterval(s.Clock - h.pace.since)
+	}
 	h.pace.stopClock(s.Clock, &h.pace.store)
+	if hasPaid := x.round > x.done+1; hasPaid && s.Level >= defaultStretches {
+		h.wanted = noCause // so the next round begins a stretch
+	}
+	h.catchUp.setbacks -= min(h.catchUp.setbacks, 1)
 	h.halvings -= min(h.halvings, 1)
 	h.inRow = 0
 	s.steps.storeRounds(x, x.round-1, s.moment()) // advanceLoop adds the present round if it is complete

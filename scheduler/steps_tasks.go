@@ -142,7 +142,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		t.recordSending(parent.Namespace, !x.canRestore(parent), s.Level)
 		if x.isLoop() {
 			x.lendOptions(t, s.Level)
-			x.followMessage(t)
+			x.followMessage(t, s.Level)
 			x.countSprintedWaves(t, parent)
 			s.latecomers.keepOrderOfSending(t, &s.steps)
 		}
@@ -289,7 +289,7 @@ func (s *State) leaveStep(t *TaskRecord) {
 	s.steps.count(t, -1)
 	k.phase = arriving
 	s.steps.stepEvent(t, s.Clock)
-	s.steps.leaveStretch(x, t, s.Clock)
+	s.steps.leaveStretch(x, t, s.moment())
 	if k.inLoop && !t.isPart() && t.State == Succeeded {
 		s.steps.counts.Messages++
 	}

@@ -96,7 +96,7 @@ func (s *State) assignCandidates() (barred bool) {
 			s.skip(t)
 		case s.steps.hasDraft(t):
 			barred = !s.placeOnDraft(n, t) || barred
-		case s.steps.misplacesOpening(t, w.Owner.(*Worker)):
+		case s.steps.misplacesDraft(t, w.Owner.(*Worker)):
 			s.steps.abandonStretch(s.steps.of(t), s.Clock)
 			s.skip(t)
 			barred = true

@@ -47,7 +47,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	if v.checked.Code == Missing {
 		return v.checked // the attempt stays current, and the worker reports it again
 	}
-	if r, isDealtWith := s.applyToStretch(t, c, v.checked); isDealtWith {
+	if r, isDealtWith := s.applyToStretch(t, c, n, v); isDealtWith {
 		return r
 	}
 	s.revokeLoser(t, c)
@@ -124,12 +124,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.recordDuplicates(t, c.Submits, children)
 		s.tasks.recordPassedKey(t, children, s.moment())
 		s.retention.explainEndedSubtasks(t, c.Submits, children, s.Level)
-		replaced := s.retention.recordTies(t, c)
-		for _, child := range t.hurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
-			s.retention.freeIDOfSubtask(child, s.moment())
-			s.createTask(child, t, t.subtaskToken())
-		}
-		s.cancelReplaced(t, replaced)
+		s.createSubtasks(t, c, children)
 		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
 			t.Options.Fingerprint = nil
 		}
@@ -159,7 +154,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		t.inputsDone = 0
 		s.returnElsewhere(t, c.Cause)
 	default:
-		t.Failures++
+		t.Failures += 1 + s.steps.takeUsedRetries(t)
 		f := decodeFailure(c.Cause)
 		t.addFailure(f, c.Cause)
 		hasRetry := t.Failures <= t.retriesAfter(f.kind) && s.steps.stretchOf(t) == nil // a stretch repeats as a whole
@@ -176,6 +171,16 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.finish(t, Failed, c.Outcome)
 		}
 	}
+}
+
+// createSubtasks creates the checked subtasks of a successful report, with its timers and replies.
+func (s *State) createSubtasks(t *TaskRecord, c *Complete, children []*Submit) {
+	replaced := s.retention.recordTies(t, c)
+	for _, child := range t.hurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
+		s.retention.freeIDOfSubtask(child, s.moment())
+		s.createTask(child, t, t.subtaskToken())
+	}
+	s.cancelReplaced(t, replaced)
 }
 
 // snooze queues a running private task again after a wait in nanoseconds.

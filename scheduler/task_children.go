@@ -90,16 +90,23 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 	if len(submits) > maxCount {
 		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), maxCount)
 	}
+	b := s.newBatch()
+	b.maxBytes = maxBytes
+	return b.admit(t, submits)
+}
+
+// admit is submitsAllowed for a batch that can have the submissions of other reports too.
+func (b *batch) admit(t *TaskRecord, submits []*Submit) (take []*Submit, r Result) {
+	s := b.s
 	confined := s.access.confinementBelow(t, s.Level)
 	if r := firstRefusal(t.depthAllowed(submits, s.moment()), confined.allowed()); r.Code != OK {
 		return nil, r
 	}
-	b := s.newBatch()
 	size := 0
 	for i, c := range submits {
 		size += len(c.ID) + len(c.Namespace) + len(c.Job) + len(c.Body)
-		if size > maxBytes {
-			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, maxBytes)
+		if size > b.maxBytes {
+			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, b.maxBytes)
 		}
 		r := Result{Code: OK}
 		if t.Options.workKind().Name != kinds.Program { // a program brings its code without being asked
@@ -109,7 +116,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		c = c.withAllocationLabel(t, s.Level)
 		c = c.withoutOldTrace(t, s.moment()).withConfinement(confined)
 		if r.Code == OK {
-			r = s.childAllowed(t, c, b)
+			r = b.childAllowed(t, c)
 		}
 		if r.Code == OK {
 			r = b.add(c)
@@ -140,10 +147,11 @@ func nameSubmission(i int, c *Submit) string {
 	return fmt.Sprintf("submission %d, task %s", i+1, c.ID)
 }
 
-// childAllowed checks one submission. b contains the earlier submissions of the report. If the
+// childAllowed checks one submission after the earlier ones of the batch. If the
 // task exists, the code is Duplicate. If another task holds the unique key, Detail is the ID of
 // that task.
-func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
+func (b *batch) childAllowed(t *TaskRecord, c *Submit) Result {
+	s := b.s
 	if r := firstRefusal(s.permitsSubtask(t, c), s.mayPassKind(t, c)); r.Code != OK {
 		return r
 	}
@@ -242,6 +250,7 @@ func (l *deploymentList) sameKindAndFiles(c *Submit, other *TaskOptions) bool {
 // the limits.
 type batch struct {
 	s                *State
+	maxBytes         int // of the submissions of one report
 	live, namespaces int
 	uniques          int                // number of unique keys that tasks hold
 	queued           map[string]int     // number of new tasks by namespace
@@ -256,7 +265,7 @@ type batch struct {
 }
 
 func (s *State) newBatch() *batch {
-	return &batch{s: s, live: len(s.tasks.byID), namespaces: s.namespaces.count(), uniques: s.uniqueKeys.held,
+	return &batch{s: s, maxBytes: maxUndeliveredBytes, live: len(s.tasks.byID), namespaces: s.namespaces.count(), uniques: s.uniqueKeys.held,
 		queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
 		queues: map[string]bool{}, keys: map[string]bool{}, owners: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }

@@ -140,6 +140,9 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	t.markLateStart(s.Clock)
 	s.access.markCaller(t)
 	s.linkToStep(t, c, parent)
+	if s.steps.of(t).continuesFailure(t) {
+		t.Attempt = max(t.Attempt, 1)
+	}
 	if parent != nil {
 		s.latecomers.recordRoute(t, parent)
 		t.recordSender(parent, s.Level)

@@ -32,7 +32,7 @@
 //	report, err := view.Step(ctx, step, tasks.StepOptions{Rounds: 10_000})
 //
 // The method finds its neighbours with farm.Group, and ends the loop early with farm.VoteToStop.
-// If each round changes much data, set StoreEvery. [Client.Loop] shows the progress of any loop.
+// [Client.Loop] shows the progress of any loop.
 //
 // # Objects
 //

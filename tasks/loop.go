@@ -48,20 +48,20 @@ type Loop struct {
 	// OutputBytes is the space that the farm uses for Client.LoopOutput.
 	OutputBytes int64
 
-	// FailedRound is the round in which a failed loop has failed, and otherwise 0. With StoreEvery
-	// it can be far beyond Done, because the failure drops the rounds since the last store.
+	// FailedRound is the round in which a failed loop has failed, and otherwise 0.
 	FailedRound int
 
-	// The other fields describe a loop with StepOptions.StoreEvery. Its Done counts only the stored
-	// rounds, which the namespaces show.
+	// The other fields are zero for a loop that can only store after each task. Otherwise Done counts
+	// only the stored rounds, which the namespaces show.
 
-	StoreEvery    time.Duration
-	RunningRound  int       // the newest round that has begun; it falls after a loss
-	Storing       bool      // a store is under way
-	Stored        time.Time // when Done has last grown
-	Losses        int       // how often the rounds since the last store had to be repeated
-	LastLoss      string    // the cause of the newest loss
-	StoresBecause string    // why recent rounds were stored in spite of StoreEvery, or empty
+	StoreEvery         time.Duration // the present interval
+	HasDefaultInterval bool          // StepOptions.StoreEvery was 0
+	RunningRound       int           // the newest round that has begun; it falls after a loss
+	Storing            bool          // a store is under way
+	Stored             time.Time     // when Done has last grown
+	Losses             int           // how often the rounds since the last store had to be repeated
+	LastLoss           string        // the cause of the newest loss
+	StoresBecause      string        // why recent rounds were stored in spite of StoreEvery, or empty
 }
 
 func newLoop(x *api.Step) *Loop {

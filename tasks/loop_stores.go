@@ -28,12 +28,12 @@ func checkStoreEvery(o *StepOptions) error {
 	return nil
 }
 
-// readStores fills the fields of a loop with StoreEvery.
+// readStores fills the fields of a loop that stores at intervals.
 func (l *Loop) readStores(x *api.Step) {
 	if x.StoreEvery == 0 {
 		return
 	}
-	l.StoreEvery = time.Duration(x.StoreEvery)
+	l.StoreEvery, l.HasDefaultInterval = time.Duration(x.StoreEvery), x.HasDefaultInterval
 	l.RunningRound = int(x.RunningRound)
 	l.Storing = x.Storing
 	l.Stored = unixTime(x.StoredAt)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"farm/api"
 	"farm/internal/work/group"
@@ -41,24 +40,11 @@ func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (war
 		v.warnBeforeFirstRound(ctx, t.ID)
 		return nil, nil
 	}
-	if x.StoreEvery != 0 && o.StoreEvery == 0 {
-		warnOfLostInterval(ctx, x, o)
-	}
 	warnings = v.c.warningsOfRepetition(ctx, x, o.Rounds)
 	for _, warning := range warnings {
 		tellOrWarn(ctx, "%s", warning)
 	}
 	return warnings, nil
-}
-
-// warnOfLostInterval warns of a command that lacks the StoreEvery of its running loop. The user may
-// only want to watch.
-func warnOfLostInterval(ctx context.Context, x *api.Step, o *StepOptions) {
-	hasEnded := x.Agreed || x.Done >= uint64(o.Rounds)
-	if !hasEnded && State(x.State) == Running {
-		tellOrWarn(ctx, "warning: this command lacks --store-every (StoreEvery), so loop %s stores after each task from now on; "+
-			"to keep its speed, repeat the command with --store-every %v", x.Id, time.Duration(x.StoreEvery))
-	}
 }
 
 // warnBeforeFirstRound warns if a new loop may have run before. It reads only both ends of the group,

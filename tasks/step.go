@@ -36,11 +36,9 @@ type StepOptions struct {
 	// setup has reset all that the loop has changed, the error is ErrConflict. Result receives the tasks of the last
 	// round, or the failed ones. A loop has no Prepare.
 	Rounds int
-	// StoreEvery lets a loop store its variables only after this time, and at its end, instead of
-	// after each task. The rounds between two stores commit together. They run again after the loss
-	// of a process or a worker, so their code must not act outside the farm. A failure drops them.
-	// Cancel waits up to 20 seconds for the round, and up to 5 minutes for its store.
-	// The time is at most a day. It needs Rounds.
+	// StoreEvery is the time between two stores of a loop's variables, at most a day. 0 means 5 seconds, or more if
+	// stores are slow. A millisecond stores each round. The rounds between two stores commit together, and run
+	// again after a crash. On a worker without a sandbox, methods store each round unless StoreEvery is set. It needs Rounds.
 	StoreEvery time.Duration
 	// Watch replaces Progress in a loop.
 	Watch func(*Loop)

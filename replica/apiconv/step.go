@@ -122,13 +122,15 @@ func step(x *scheduler.StepInfo) *api.Step {
 	v.Stopping = x.Stopping && x.State == scheduler.Running
 	v.StoreEvery, v.StoredAt, v.RunningRound, v.Storing = x.StoreEvery, x.StoredAt, x.RunningRound, x.Storing
 	v.Losses, v.LossesInRow, v.LastLoss = x.Losses, x.LossesInRow, x.LastLoss
-	v.FailedRound, v.StoresBecause = x.FailedRound, x.StoresBecause
+	v.FailedRound, v.StoresBecause, v.HasDefaultInterval = x.FailedRound, x.StoresBecause, x.IsDefault
 	switch {
 	case x.Undone:
 		v.Problem = "it was undone"
 	case x.Refusal != "":
 		v.Problem = fmt.Sprintf("a cell of round %d cannot be submitted: %s", x.Done+1, x.Refusal)
-	case x.FailedRound != 0:
+	case x.CatchesUp:
+		v.Problem = fmt.Sprintf("a task has failed or was cancelled in round %d; the loop computes the rounds before it again, to store them", x.FailedRound)
+	case x.FailedRound > x.Done+1:
 		v.Problem = fmt.Sprintf("a task has failed or was cancelled in round %d, and the namespaces show round %d", x.FailedRound, x.Done)
 	case x.Failures == 1:
 		v.Problem = fmt.Sprintf("a task of round %d has failed or was cancelled", x.Done+1)

@@ -426,7 +426,8 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
-		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized}
+		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized,
+		Undraftable: c.Undraftable}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -570,7 +571,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		if d.ReportsSprint != 0 {
 			x.tellEnd(d, round)
 		}
-		a.Step.MayRepeat = d.Cell != nil
+		a.Step.MayRepeat, a.Step.FallsBack = d.Cell != nil, d.FallsBack
 		a.Step.SurvivesDrain = d.Stretch != 0
 		a.Work = x.loopArgs.lend(d.Lender, a.Work)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -87,7 +86,6 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 	defer g.mu.Unlock()
 	for i, a := range group {
 		if errs[i] == nil {
-			a.MeasureStoring(time.Now())
 			g.tracker.Uploaded(a, files[i])
 		} else if a.State == attempts.Reported {
 			g.cfg.Log.Warn("cannot read the files that a task has created; it will run again", "task", a.Task, "error", errs[i])

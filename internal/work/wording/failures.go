@@ -63,8 +63,3 @@ func OneLine(message string) string {
 	}
 	return first + " " + strings.TrimSpace(rest[strings.LastIndexByte(rest, '\n')+1:])
 }
-
-// ForbidsStoreEvery reports whether a task has failed because it does what no loop with --store-every may do.
-func ForbidsStoreEvery(failure string) bool {
-	return strings.Contains(failure, "a loop with --store-every (StoreEvery) cannot ")
-}

@@ -43,7 +43,6 @@ type Dispatcher struct {
 	heartbeat time.Duration // time after which the others replace a silent leader
 
 	slow  slow.Watch
-	loops slow.Loops
 	Reads *reads.Table
 
 	refused atomic.Uint64 // late reports that were refused since the process started

@@ -27,7 +27,9 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	c.Shortage = text.Clip(c.Shortage, maxShortage)
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
-	x.d.adviseStoreEvery(c)
+	if c.Undraftable { // a node of the last release could not read such a command
+		x.d.store.FSM.View(func(s *scheduler.State) { c.Undraftable = s.Level > scheduler.FloorLevel })
+	}
 	if c.Access == nil {
 		return c, nil
 	}

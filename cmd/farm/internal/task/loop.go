@@ -173,9 +173,6 @@ func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks
 	if l.State != tasks.Failed {
 		return err
 	}
-	if l.FailedRound > l.Done+1 {
-		s.io.Message("to reach the state before the failure, use that command with --rounds %d", l.FailedRound-1)
-	}
 	s.io.Message("to give it up: farm task remove %s", l.ID)
 	if _, isShown := errors.AsType[*tasks.TaskError](err); isShown && len(s.failed)+len(report.Messages.Failed) > 0 {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)

@@ -51,9 +51,8 @@ func (o *stepOptions) stepFlags() []cli.Flag {
 			Usage: "let the farm repeat the step with its messages `N` times, or until all namespaces call farm.VoteToStop. " +
 				"This loop outlives the command, and Ctrl-C stops it between two rounds. The same command with the same --id continues it"},
 		&cli.GenericFlag{Name: "store-every", Value: cmdline.Setter(o.setStoreEvery),
-			Usage: "with --rounds, store the variables only every `TIME`, such as 1m, and at the end, instead of after each task. " +
-				"Rounds that change much data become far faster. The rounds since the last store repeat after the loss of a worker, " +
-				"with any effects outside the farm, and a failure drops them"},
+			Usage: "with --rounds, store the variables every `TIME`, such as 1m; 1ms stores each round. The default is 5s, or more if stores are slow. " +
+				"A crash repeats the rounds since the last store. With this flag, that also holds for methods on a worker without a sandbox"},
 	}
 }
 
@@ -100,9 +99,7 @@ func (o *stepOptions) completion(report *tasks.StepReport, selection string) str
 		words = append(words, "--resume", resume)
 	}
 	for _, flag := range o.kept {
-		if flag.name != "store-every" || !view.MustDropStoreEvery(report.Loop) {
-			words = append(words, flag.words...)
-		}
+		words = append(words, flag.words...)
 	}
 	args := slices.Clone(o.args)
 	if o.verb != "submit" {

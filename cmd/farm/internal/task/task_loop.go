@@ -109,9 +109,6 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 // works. "farm task retry" needs the loop's own token, and keeps the code.
 func adviceForFailedLoop(l *tasks.Loop) string {
 	repeat := "repeat the loop's command with --resume '{}' --id " + l.ID
-	if view.MustDropStoreEvery(l) {
-		return repeat + ", and without --store-every"
-	}
 	return fmt.Sprintf(`correct the cause, and use "farm task retry %s"; with other code or another token, %s`, l.ID, repeat)
 }
 

@@ -69,6 +69,24 @@ func (a *Attempt) InStretch() bool { return a.stretch != 0 }
 // executor gets it only if the draft has a keeper, and then ends it with Tracker.Encoded.
 func (a *Attempt) Stores() bool { return a.stores }
 
+// MustCheckCode reports whether an executor must set CanWait before it runs the attempt. Only the parts of a
+// loop bring code into a stretch, so the first one speaks for the whole draft.
+func (a *Attempt) MustCheckCode() bool {
+	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
+		return false
+	}
+	d := a.Namespace.draft
+	return !a.InStretch() || d == nil || !d.hasRun
+}
+
+// isUndraftable returns api.Complete.Undraftable for an attempt that ends. In a stretch, a checkpoint
+// matters only if the attempt fails.
+func (a *Attempt) isUndraftable(ending api.Ending) bool {
+	hasSaved := a.saves || a.saved != nil
+	needsCheckpoint := hasSaved && (!a.InStretch() || ending != api.Ending_SUCCESS)
+	return a.CanWait || (needsCheckpoint && a.Assign.GetStep().GetFallsBack())
+}
+
 // Keeper returns the only process in which the attempt can run, or nil if the items are complete.
 func (a *Attempt) Keeper() Process {
 	if !a.InStretch() || a.Namespace.draft == nil {

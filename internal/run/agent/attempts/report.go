@@ -16,6 +16,9 @@ const minBacklog = 2
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
 	a.leaveSlot()
+	if r.Complete != nil && a.isUndraftable(r.Ending) {
+		r.Undraftable = true
+	}
 	if a.InStretch() {
 		t.finishInDraft(a, &r)
 	}

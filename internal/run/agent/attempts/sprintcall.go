@@ -131,7 +131,11 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 		r.Release = nil
 	}
 	m.record(a, r)
-	if m.begun < len(m.inbox) && !m.failed {
+	hasLetters := m.begun < len(m.inbox)
+	if m.removed {
+		m.report.Removes, m.report.Undraftable = true, hasLetters
+	}
+	if hasLetters && !m.failed && !m.removed {
 		t.queueCall(m)
 		t.followCancellation(m)
 		return
@@ -157,7 +161,7 @@ func (m *member) record(a *Attempt, r Report) {
 		m.begun += 1 + a.FurtherBegun
 		m.numbered += uint64(1 + a.FurtherBegun)
 	}
-	if r.Ending != api.Ending_SUCCESS || r.Removes { // the draft is lost, see finishInDraft
+	if r.Ending != api.Ending_SUCCESS { // the draft is lost, see finishInDraft
 		if !isPart {
 			m.nameLetter(r.Complete, &m.inbox[m.begun-1])
 		}
@@ -168,9 +172,10 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 	m.voted = m.voted || r.VotesToStop
 	m.collect(r.Submits)
-	if r.Access != nil || len(r.Timers)+len(r.Replies)+len(r.Misfits) > 0 {
+	if r.Removes || r.Access != nil || len(r.Timers)+len(r.Replies)+len(r.Misfits) > 0 {
 		s.exitWith(wave.OtherSubtask)
 	}
+	m.removed = r.Removes // the draft is lost too
 	if !isPart {
 		m.report.addEffects(r.Complete)
 		r.release()

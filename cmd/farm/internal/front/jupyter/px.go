@@ -180,7 +180,7 @@ func (o pxOptions) firstLine(report *tasks.StepReport) string {
 	if o.rounds > 0 {
 		line += fmt.Sprint(" --rounds ", o.rounds)
 	}
-	if o.storeEvery > 0 && !view.MustDropStoreEvery(report.Loop) {
+	if o.storeEvery > 0 {
 		line += fmt.Sprint(" --store-every ", o.storeEvery)
 	}
 	if o.retries > 0 {

@@ -29,7 +29,7 @@ type LoopJSON struct {
 	Changed    string `json:"changed" about:"time of its last progress"`
 
 	FailedRound   int     `json:"failed_round,omitempty" about:"round in which a failed loop has failed"`
-	StoreEvery    float64 `json:"store_every,omitempty" about:"seconds between two stores. Only such a loop has the following fields, and its done counts only stored rounds"`
+	StoreEvery    float64 `json:"store_every,omitempty" about:"seconds between two stores; done counts only stored rounds. A loop that stores each task lacks this field and the following ones"`
 	RunningRound  int     `json:"running_round,omitempty" about:"newest round that has begun; it falls after a loss"`
 	Storing       bool    `json:"storing,omitempty" about:"whether a store is under way"`
 	Stored        string  `json:"stored,omitempty" about:"time of the last store"`
@@ -70,7 +70,7 @@ func ParseRounds(text string) (int, error) {
 	return n, nil
 }
 
-// ParseStoreEvery reads the value of --store-every. It refuses 0, which would store after each task.
+// ParseStoreEvery reads the value of --store-every. It refuses 0, which would be the default.
 func ParseStoreEvery(text string) (time.Duration, error) {
 	d, err := taskopts.ParseDuration(text)
 	if err != nil || d <= 0 {

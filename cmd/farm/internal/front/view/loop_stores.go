@@ -1,17 +1,14 @@
 package view
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 
-	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
-// This file has the texts about loops with --store-every.
+// This file has the texts about the stores of loops.
 
 // hasUnstoredRounds reports whether a loop is ahead of its namespaces, or has failed there.
 func hasUnstoredRounds(l *tasks.Loop) bool {
@@ -40,7 +37,7 @@ func unstoredSummary(l *tasks.Loop) string {
 	return fmt.Sprintf("loop %s %s round %d of %d; the namespaces show round %d", l.ID, verb, round, l.Rounds, l.Done)
 }
 
-// LoopStores describes the stores of a loop for "farm task show". It returns "" without --store-every.
+// LoopStores describes the stores of a loop for "farm task show". It returns "" if each task stores.
 func LoopStores(l *tasks.Loop) string {
 	if l.StoreEvery == 0 {
 		return ""
@@ -83,6 +80,18 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 	if !n.hasBegun {
 		n.hasBegun, n.losses, n.reasons = true, l.Losses, map[string]bool{}
 	}
+	if !l.HasDefaultInterval { // otherwise the user has asked for nothing
+		lines = n.newsOfStores(l)
+	}
+	if line := n.stopLine(l); line != "" && !n.toldStop {
+		n.toldStop = true
+		lines = append(lines, line)
+	}
+	return append(lines, n.Untold(l.RoundWarnings)...)
+}
+
+// newsOfStores returns the lines for new losses, and for new reasons to store early.
+func (n *LoopNews) newsOfStores(l *tasks.Loop) (lines []string) {
 	if l.Losses > n.losses {
 		n.losses = l.Losses
 		lines = append(lines, fmt.Sprintf("loop %s repeats the rounds since its last store: %s", l.ID, l.LastLoss))
@@ -94,11 +103,7 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 		n.reasons[reason] = true
 		lines = append(lines, fmt.Sprintf("loop %s stores more often than every %v, because %s", l.ID, l.StoreEvery, l.StoresBecause))
 	}
-	if line := n.stopLine(l); line != "" && !n.toldStop {
-		n.toldStop = true
-		lines = append(lines, line)
-	}
-	return append(lines, n.Untold(l.RoundWarnings)...)
+	return lines
 }
 
 // stopLine returns the line for a loop that stores before it stops, or "".
@@ -113,14 +118,4 @@ func (n *LoopNews) stopLine(l *tasks.Loop) (line string) {
 		line = fmt.Sprintf("loop %s stores at least round %d before it stops", l.ID, l.RunningRound)
 	}
 	return line
-}
-
-// MustDropStoreEvery reports whether a loop has failed in a way that would recur with --store-every.
-// The loop can be nil.
-func MustDropStoreEvery(l *tasks.Loop) bool {
-	isForbidden := func(failed *tasks.NamespaceError) bool {
-		e, isOfTask := errors.AsType[*tasks.TaskError](failed.Err)
-		return isOfTask && e.Kind == "invalid" && wording.ForbidsStoreEvery(e.Message)
-	}
-	return l != nil && slices.ContainsFunc(l.Failed, isForbidden)
 }

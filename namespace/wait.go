@@ -1,0 +1,29 @@
+package namespace
+
+import (
+	"strings"
+
+	"farm/internal/nsimport"
+	"farm/namespace/internal/item"
+)
+
+// CanWait reports whether a cell, or a message to the namespace, could end with ErrWait or a
+// *MissingImportsError. It reads only tokens, and skips damaged items, for which each run fails.
+func CanWait(items Items, src string) bool {
+	imports := map[string]string{}
+	for key, b := range items {
+		if alias, isImport := strings.CutPrefix(key, item.ImportPrefix); isImport {
+			imports[alias], _ = item.ParseImport(key, b)
+		}
+	}
+	return nsimport.CanWait(src, imports, func(yield func(string) bool) {
+		for key, b := range items {
+			if !strings.HasPrefix(key, item.DeclPrefix) {
+				continue
+			}
+			if d, err := item.ParseDecl(key, b); err == nil && !yield(d.Source) {
+				return
+			}
+		}
+	})
+}
