@@ -95,7 +95,7 @@ func (l *stepStore) neededByLoop(t *TaskRecord, level uint64) Result {
 	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
 	switch {
 	case l.standsForMessage(t):
-	case level < skippedMessages || t.isPart():
+	case level < skippedMessages, t.isPart(), l.isSpoilt(t) && level >= defaultStretches:
 		return refuse(Conflict, text, t.link().id, t.ID)
 	case l.isSpoilt(t):
 		return refuse(Conflict, text+"; to lose only this message, first resume the loop without --store-every", t.link().id, t.ID)

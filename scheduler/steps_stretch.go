@@ -287,7 +287,7 @@ func (x *stepRecord) followMessage(t *TaskRecord, level uint64) {
 	if !matters {
 		return
 	}
-	bringsCode := fallsBack && kinds.HasSource(t.Body) // no worker has checked whether it can wait
+	bringsCode := fallsBack && hasSource(t.Body) // no worker has checked whether it can wait
 	if bringsCode || !x.suitsDraft(t) {
 		h.wanted = byMessage
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"farm/internal/work/kinds"
 )
 
@@ -91,4 +93,17 @@ func earlyEffect(t *TaskRecord, c *Complete, at moment) string {
 		}
 	}
 	return ""
+}
+
+// hasSource reports whether an encoded api.Work has source, and not only the call of a stored function.
+func hasSource(body []byte) bool {
+	const sourceField = 1
+	for len(body) > 0 {
+		number, _, size := protowire.ConsumeField(body)
+		if size < 0 || number == sourceField {
+			return size > 0
+		}
+		body = body[size:]
+	}
+	return false
 }

@@ -33,8 +33,12 @@ func (s *stretchScene) wantFailure(c *Complete, cause string) {
 	}
 }
 
-// bothKindsOfRounds has an ordinary round, and a round of a stretch.
-var bothKindsOfRounds = map[string]uint64{"ordinary": 1, "in a stretch": 4}
+// inBothKindsOfRounds runs a test in an ordinary round and in a stretch, at the levels at which early effects fail.
+func inBothKindsOfRounds(t *testing.T, test func(s *stretchScene, round uint64)) {
+	for _, round := range []uint64{1, 4} {
+		beforeTheDefault(t, func(_ *testing.T, s *stretchScene) { test(s, round) })
+	}
+}
 
 func TestEarlyEffectsFailInEachRound(t *testing.T) {
 	for name, x := range map[string]struct {
@@ -52,7 +56,7 @@ func TestEarlyEffectsFailInEachRound(t *testing.T) {
 		"a task of a job":  {func(c *Complete) { c.Submits[0].Job = "j" }, "cannot add tasks to jobs"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forEachCase(t, bothKindsOfRounds, func(_ *testing.T, s *stretchScene, round uint64) {
+			inBothKindsOfRounds(t, func(s *stretchScene, round uint64) {
 				s.beginInRound(round)
 				c := s.reportIn("c0")
 				x.change(c)
@@ -63,7 +67,7 @@ func TestEarlyEffectsFailInEachRound(t *testing.T) {
 }
 
 func TestMemberCannotRemoveItsNamespace(t *testing.T) {
-	forEachCase(t, bothKindsOfRounds, func(_ *testing.T, s *stretchScene, round uint64) {
+	inBothKindsOfRounds(t, func(s *stretchScene, round uint64) {
 		s.do(s.loopOfMethods(9))
 		s.runToRound(round)
 		c := s.reportIn("c0")
@@ -83,7 +87,7 @@ func TestFailureKeepsItsCauseDespiteEarlyEffects(t *testing.T) {
 }
 
 func TestEarlyEffectsAreAllowedAfterTheLastStretch(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	beforeTheDefault(t, func(_ *testing.T, s *stretchScene) {
 		withChosenID := func() *Complete {
 			c := s.reportIn("c0")
 			c.Submits[0].ID = "mine"
@@ -118,6 +122,6 @@ func TestVariablesBetweenTwoStoresAreRefused(t *testing.T) {
 		c := s.reportIn("c0")
 		c.Delta = logDelta("early")
 		s.wantFailure(c, "reported variables between two stores")
-		s.wantRounds(Failed, 1)
+		s.wantFailureIn(4)
 	})
 }

@@ -161,8 +161,7 @@ func TestLoopFailsOnlyWhenItsStretchIsDropped(t *testing.T) {
 		s.runIn("c0", "c1")
 		s.do(asFailure(s.reportIn("c2")))
 		s.wantRounds(Running, 1)
-		s.runToEnd()
-		s.wantRounds(Failed, 1)
+		s.wantFailureIn(5)
 	})
 }
 
@@ -173,13 +172,13 @@ func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
 		c := asFailure(s.reportIn("c1"))
 		c.Stretch, c.Draft = 0, 0
 		s.do(c)
-		s.wantRounds(Failed, 1)
+		s.wantFailureIn(5)
 		s.wantLosses(0, "")
 	})
 }
 
 func TestFailureAfterARepairIsAnOrdinaryOne(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	beforeTheDefault(t, func(t *testing.T, s *stretchScene) {
 		s.do(stretchedLoop(9, false))
 		s.do(&Retry{ID: s.failInRound(5).ID})
 		failed := s.failInRound(2)
@@ -204,7 +203,7 @@ func TestRetriesDoNotRepeatAFinalFailure(t *testing.T) {
 		c := asFailure(s.reportIn("c1"))
 		makeFinal(s, c)
 		s.do(c)
-		s.wantRounds(Failed, 1)
+		s.wantFailureIn(5)
 	})
 }
 

@@ -69,7 +69,8 @@ func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 	}
 	d.Lender = x.task
 	h := &x.stretch
-	mayActOutside := h.cadence.isDefault && t.canActOutside(s.workers.get(t.Worker))
+	w := s.workers.get(t.Worker)
+	mayActOutside := h.cadence.isDefault && w != nil && t.canActOutside(w)
 	if (h.every != 0 && !mayActOutside) || h.isOpen() {
 		d.Cell, d.FallsBack = x.task, s.Level >= defaultStretches
 	}

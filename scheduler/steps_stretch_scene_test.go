@@ -48,7 +48,16 @@ const interval = 60 * second
 // onEachLevel runs a test at each feature level that has stretches. If a level changes a rule, the
 // test of that rule chooses its expectation by s.state.Level.
 func onEachLevel(t *testing.T, test func(*testing.T, *stretchScene)) {
-	for level := uint64(storedStretches); level <= NewestLevel; level++ {
+	onLevelsUpTo(t, NewestLevel, test)
+}
+
+// beforeTheDefault is onEachLevel for a rule that the level defaultStretches has replaced.
+func beforeTheDefault(t *testing.T, test func(*testing.T, *stretchScene)) {
+	onLevelsUpTo(t, defaultStretches-1, test)
+}
+
+func onLevelsUpTo(t *testing.T, last uint64, test func(*testing.T, *stretchScene)) {
+	for level := uint64(storedStretches); level <= last; level++ {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			s := newStretchSceneOfLevel(t, level)
 			test(t, s)
@@ -281,6 +290,17 @@ func (s *stretchScene) wantRounds(state TaskState, done uint64) {
 	for _, name := range trio {
 		s.wantLog(name, logAfter(done))
 	}
+}
+
+// wantFailureIn runs a loop that has failed in its first stretch, and checks the round that it then shows.
+func (s *stretchScene) wantFailureIn(round uint64) {
+	s.t.Helper()
+	s.runToEnd()
+	if s.state.Level < defaultStretches {
+		s.wantRounds(Failed, 1)
+		return
+	}
+	s.wantRounds(Failed, round-1)
 }
 
 // wantLosses checks the number of losses, and a part of the cause of the last loss.

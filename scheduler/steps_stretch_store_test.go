@@ -145,7 +145,7 @@ func TestMessageThatIsCancelledDuringAStoreFailsTheLoop(t *testing.T) {
 		s.sendsTo = "outside"
 		s.runToStore()
 		s.do(&Cancel{ID: message})
-		s.wantRounds(Failed, 1)
+		s.wantFailureIn(5)
 		s.wantLosses(0, "")
 	})
 }

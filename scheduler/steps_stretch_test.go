@@ -132,7 +132,7 @@ func TestFirstRoundAfterAResumptionIsOrdinary(t *testing.T) {
 }
 
 func TestCommandWithoutTheFlagEndsTheStretches(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	beforeTheDefault(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(3)
 		s.do(loopOf(9, false))
 		s.runToRound(5)
@@ -282,7 +282,7 @@ func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
 }
 
 func TestLoopWithoutTheFlagExplainsNoStores(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	beforeTheDefault(t, func(t *testing.T, s *stretchScene) {
 		s.sendsTo = "outside"
 		s.beginInRound(6)
 		if s.loop().StoresBecause == "" {
@@ -344,6 +344,9 @@ func TestLoopKeepsLendingItsArguments(t *testing.T) {
 		"before the first stretch": {func(s *stretchScene) { s.beginInRound(1) }, lastingArguments},
 		"without the flag":         {func(s *stretchScene) { s.do(loopOf(9, false)) }, NewestLevel + 1},
 	}, func(t *testing.T, s *stretchScene, x row) {
+		if s.state.Level >= defaultStretches {
+			return // no loop of that level loses its interval
+		}
 		x.begin(s)
 		s.do(loopOf(9, true))
 		s.do(loopOf(10, false))

@@ -16,7 +16,7 @@ var trio = []string{"c0", "c1", "c2"}
 func newStepScene(t *testing.T) *scene {
 	s := newScene(t, 8)
 	s.do(&RaiseLevel{recordedSteps})
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 2, Slots: 8, Has: []string{"level:9"}})
+	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 2, Slots: 8, Has: []string{"level:10", "level:9"}})
 	for _, name := range trio {
 		s.setLog("init-"+name, name)
 	}

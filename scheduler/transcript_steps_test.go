@@ -6,7 +6,7 @@ import "fmt"
 //
 //	step ID group=NS,NS                     open a plain step; its parts have the word step=ID
 //	loop ID group=NS,NS rounds=N [resume]   begin or continue a loop
-//	       [every=SECONDS]                  with --store-every
+//	       [every=SECONDS] [ordinary]       with --store-every; the second stores each round
 //	halt ID                                 stop it after its round
 //	rounds ID                               show its progress, see showRounds
 //	seats ID                                show the slots that it keeps
@@ -16,8 +16,12 @@ import "fmt"
 func (p *player) loopCommand(id string) Command {
 	switch f := p.f; f.words[0] {
 	case "loop":
-		return &OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
+		c := &OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
 			StoreEvery: f.number("every", 0) * second, Task: &Submit{Kind: Run}}
+		if f.has("ordinary") {
+			c.StoreEvery = shortestRound
+		}
+		return c
 	case "step":
 		return &OpenStep{ID: id, Group: f.list("group")}
 	case "halt":
@@ -29,7 +33,7 @@ func (p *player) loopCommand(id string) Command {
 func (p *player) showRounds() []string {
 	x := p.s.StepDetails(p.f.words[1], nil)
 	out := []string{fmt.Sprintf("%s after %d of %d rounds, with %d cells, %d messages and %d failures", x.State, x.Done, x.Rounds, x.Cells, x.Messages, x.Failures)}
-	if x.StoreEvery != 0 {
+	if x.StoreEvery > shortestRound {
 		out = append(out, fmt.Sprintf("newest round %d, storing %t, %d losses", x.RunningRound, x.Storing, x.Losses))
 	}
 	if x.LossesInRow > 0 {

@@ -80,10 +80,3 @@ func CallBytes(body []byte) []byte {
 	}
 	return body[1+n:][:size]
 }
-
-// HasSource reports whether the body of a cell's task has source, and not only the call of a stored function.
-// The leader encodes the fields of an api.Work by their numbers, and the source has the first.
-func HasSource(body []byte) bool { return len(body) > 0 && body[0] == sourceTag }
-
-// sourceTag begins the field api.Work.source.
-const sourceTag = 1<<3 | 2

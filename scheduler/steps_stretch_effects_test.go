@@ -1,0 +1,138 @@
+package scheduler
+
+import "testing"
+
+// newDefaultScene returns a scene at the level from which each new loop has stretches.
+func newDefaultScene(t *testing.T) *stretchScene {
+	s := newStretchSceneOfLevel(t, defaultStretches)
+	t.Cleanup(func() {
+		if err := CheckInvariants(s.state); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// reportWith applies the report of a namespace's first task with a further subtask, and loads the state again.
+func (s *stretchScene) reportWith(namespace string, subtask *Submit) {
+	s.t.Helper()
+	c := s.reportIn(namespace)
+	c.Submits = append(c.Submits, subtask)
+	s.do(c)
+	s.reload()
+}
+
+func (s *stretchScene) wantNoTask(id string) {
+	s.t.Helper()
+	if s.state.Task(id) != nil {
+		s.t.Fatalf("task %s exists, and the loop is %+v", id, s.loop())
+	}
+}
+
+func TestEffectsBeginWithTheStoreOfTheirRound(t *testing.T) {
+	for name, subtask := range map[string]Submit{
+		"a timer":      {ID: "mine", Namespace: "c1", Kind: Run, Delay: 3600 * second},
+		"a chosen ID":  {ID: "mine", Kind: Run, Options: &TaskOptions{Needs: []string{"label:none=1"}}, Delay: second},
+		"a unique key": {ID: "mine", Kind: Run, Delay: second, Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDefaultScene(t)
+			s.do(loopOf(9, false))
+			s.runToRound(5)
+			s.reportWith("c1", &subtask)
+			s.runIn("c0", "c2")
+			s.runIn("c0", "c1") // two thirds of the store
+			s.wantNoTask("mine")
+			s.wantLog("c1", logAfter(1))
+			s.runIn("c2")
+			s.wantState("mine", Queued)
+			s.wantLog("c1", logAfter(4)+" 5")
+			s.runToRound(8)
+			s.wantRounds(Running, 5)
+			s.wantSuccess()
+			s.wantLosses(0, "")
+		})
+	}
+}
+
+func TestLossTakesWithheldEffectsBack(t *testing.T) {
+	s := newDefaultScene(t)
+	s.do(loopOf(9, false))
+	s.runToRound(5)
+	s.reportWith("c1", &Submit{ID: "mine", Kind: Run, Delay: second})
+	s.loseDraft()
+	s.wantSuccess()
+	s.wantNoTask("mine")
+	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
+		t.Error(err)
+	}
+	s.state.rec.Scan(effectsPrefix, "", func(key string, _ []byte) bool {
+		t.Errorf("the record %q stays", key)
+		return true
+	})
+}
+
+func TestWithheldMessagesKeepTheirOrder(t *testing.T) {
+	s := newDefaultScene(t)
+	s.do(loopOf(5, false))
+	s.runToRound(5)
+	s.reportWith("c2", messageOf(s.state.Head("c2"), "c1", "third"))
+	s.reportWith("c1", &Submit{ID: "mine", Namespace: "c1", Kind: Run, Body: []byte("second")})
+	s.runToEnd()
+	s.wantLog("c1", logAfter(5)+" second third")
+}
+
+// In an ordinary round, the report would have failed. So the round must not commit.
+func TestEffectThatOtherWorkHasMadeImpossibleFailsItsRound(t *testing.T) {
+	s := newDefaultScene(t)
+	s.do(loopOf(9, false))
+	s.runToRound(5)
+	timer := &Submit{ID: "mine", Kind: Run, Body: []byte("a"), Delay: second}
+	s.reportWith("c1", timer)
+	s.do(&Submit{ID: "mine", Kind: Run, Body: []byte("b"), Delay: second})
+	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
+	s.wantRounds(Running, 4)
+	c := s.reportIn("c1")
+	c.Submits = append(c.Submits, timer)
+	s.wantFailure(c, "task mine exists")
+}
+
+func TestRemovalCommitsWithItsRound(t *testing.T) {
+	s := newDefaultScene(t)
+	s.do(s.loopOfMethods(5))
+	s.runToRound(5)
+	c := s.reportIn("c0")
+	c.Removes = true
+	s.do(c)
+	s.reload()
+	s.wantLog("c0", logAfter(1))
+	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
+	if n := s.state.Namespace("c0"); n != nil && n.Exists() {
+		t.Errorf("the namespace stays: %+v", n)
+	}
+	s.runToEnd()
+	s.wantLog("c0", " m5")
+	s.wantLog("c1", logAfter(5))
+}
+
+func TestRoundThatNoStretchCanKeepIsAnOrdinaryOne(t *testing.T) {
+	for name, change := range map[string]func(*Complete){
+		"a wait":                        func(c *Complete) { c.Status = Blocked },
+		"code that the worker refuses":  func(c *Complete) { c.Status, c.Undraftable = DraftLost, true },
+		"a removal before some letters": func(c *Complete) { c.Removes, c.Undraftable = true, true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDefaultScene(t)
+			s.do(s.loopOfMethods(9))
+			s.runToRound(5)
+			c := s.reportIn("c0")
+			change(c)
+			s.refused(c, Stale, "is lost")
+			for round := uint64(5); round <= 9; round++ {
+				s.runToRound(round)
+				s.wantRounds(Running, round-1)
+			}
+			s.wantLosses(0, "")
+		})
+	}
+}

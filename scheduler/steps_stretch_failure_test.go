@@ -1,0 +1,133 @@
+package scheduler
+
+import "testing"
+
+// failingLoop returns a scene whose loop has 40 rounds, and runs the tasks of a round.
+func failingLoop(t *testing.T, retries uint32, round uint64) *stretchScene {
+	s := newDefaultScene(t)
+	c := loopOf(40, false)
+	c.Task.Retries = retries
+	s.do(c)
+	s.runToRound(round)
+	return s
+}
+
+// wantFailedAfter checks that the loop ends with one failed task, and that its members show a round.
+func (s *stretchScene) wantFailedAfter(done uint64, failed *TaskRecord) {
+	s.t.Helper()
+	s.runToEnd()
+	s.wantRounds(Failed, done)
+	if x := s.state.StepDetails("l", nil); len(x.Failed) != 1 || x.Failed[0].ID != failed.ID || x.RunningRound != done || x.Losses != 0 {
+		s.t.Fatalf("the loop is %+v, want only the failure of %s", x, failed.ID)
+	}
+}
+
+func TestLoopCatchesUpToItsFailure(t *testing.T) {
+	for name, repair := range map[string]func(id string) Command{
+		"retry":  func(id string) Command { return &Retry{ID: id} },
+		"resume": func(string) Command { return loopOf(40, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := failingLoop(t, 0, 17)
+			failed := s.failInRound(17)
+			s.wantFailedAfter(16, failed)
+			s.do(repair(failed.ID))
+			if a, b := s.state.Head("c0").Attempt, s.state.Head(failed.Namespace).Attempt; a != 1 || b != 2 {
+				t.Errorf("the parts have the attempts %d and %d, want 1, and 2 for the one that has failed", a, b)
+			}
+			s.wantSuccess()
+		})
+	}
+}
+
+func TestFirstFailureOutlastsThoseOfTheRepeatedRounds(t *testing.T) {
+	s := failingLoop(t, 0, 17)
+	first := s.failInRound(17)
+	s.failInRound(12)
+	s.failInRound(3)
+	s.wantFailedAfter(16, first)
+}
+
+func TestLoopGivesUpCatchingUpAtARoundThatAlwaysFails(t *testing.T) {
+	s := failingLoop(t, 0, 33)
+	first := s.failInRound(33)
+	failures := 0
+	for ; s.loop().State == Running && failures < 100; failures++ {
+		s.runUntil(func(x *StepInfo) bool { return x.RunningRound == 20 })
+		if s.loop().State == Running {
+			s.failInRound(20)
+		}
+	}
+	s.wantFailedAfter(19, first)
+	if failures > 20 {
+		t.Errorf("the loop has failed %d times", failures)
+	}
+}
+
+func TestVoteInARepeatedRoundHidesNoFailure(t *testing.T) {
+	s := failingLoop(t, 0, 17)
+	failed := s.failInRound(17)
+	s.runToRound(5)
+	for _, name := range trio {
+		c := s.reportIn(name)
+		c.VotesToStop = true
+		s.do(c)
+	}
+	s.wantFailedAfter(16, failed)
+}
+
+func TestStopBeforeAFailureCostsNoRound(t *testing.T) {
+	s := failingLoop(t, 0, 17)
+	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.wantFailedAfter(16, s.failInRound(17))
+}
+
+func TestStopEndsTheCatchingUp(t *testing.T) {
+	s := failingLoop(t, 0, 17)
+	failed := s.failInRound(17)
+	s.runToRound(6)
+	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.wantFailedAfter(6, failed)
+}
+
+func TestFailureInAStretchUsesOneRetry(t *testing.T) {
+	for _, retries := range []uint32{1, 3} {
+		s := failingLoop(t, retries, 17)
+		member := s.failInRound(17).Namespace
+		s.runUntil(func(x *StepInfo) bool { return x.Done == 16 })
+		s.wantRounds(Running, 16)
+		attempts := uint32(1)
+		for ; s.state.Head(member) != nil; s.wait(minute) {
+			attempts++
+			if got := s.state.Head(member).Attempt; got != attempts {
+				t.Fatalf("attempt %d has the number %d", attempts, got)
+			}
+			s.do(asFailure(s.reportIn(member)))
+		}
+		if attempts != retries+1 {
+			t.Errorf("the part has had %d attempts with %d retries", attempts, retries)
+		}
+	}
+}
+
+func TestRoundsAfterARetryAreOrdinaryForAWhile(t *testing.T) {
+	s := failingLoop(t, 1, 17)
+	s.failInRound(17)
+	s.runToRound(17 + roundsAfterFailure + 3)
+	s.wantRounds(Running, 17+roundsAfterFailure)
+	s.wantSuccess()
+	s.wantLosses(0, "")
+}
+
+func TestMessageOfADroppedStretchCanBeSkipped(t *testing.T) {
+	s := failingLoop(t, 0, 4)
+	s.runIn(trio...)
+	message := s.failInRound(4)
+	s.wantFailedAfter(3, message)
+	s.refused(&PurgeTask{ID: message.ID}, Conflict, "--force")
+	s.do(&ChangeStep{ID: message.ID, Change: SkipMessage})
+	s.runIn(trio...)
+	s.do(asFailure(s.reportIn(message.Namespace)))
+	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
+	s.wantLog(message.Namespace, logAfter(3)+" 4")
+}
