@@ -13,8 +13,8 @@ func newDefaultScene(t *testing.T) *stretchScene {
 	return s
 }
 
-// reportWith applies the report of a namespace's first task with a further subtask, and loads the state again.
-func (s *stretchScene) reportWith(namespace string, subtask *Submit) {
+// reportAlso applies the report of a namespace's first task with a further subtask, and loads the state again.
+func (s *stretchScene) reportAlso(namespace string, subtask *Submit) {
 	s.t.Helper()
 	c := s.reportIn(namespace)
 	c.Submits = append(c.Submits, subtask)
@@ -39,7 +39,7 @@ func TestEffectsBeginWithTheStoreOfTheirRound(t *testing.T) {
 			s := newDefaultScene(t)
 			s.do(loopOf(9, false))
 			s.runToRound(5)
-			s.reportWith("c1", &subtask)
+			s.reportAlso("c1", &subtask)
 			s.runIn("c0", "c2")
 			s.runIn("c0", "c1") // two thirds of the store
 			s.wantNoTask("mine")
@@ -59,7 +59,7 @@ func TestLossTakesWithheldEffectsBack(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(9, false))
 	s.runToRound(5)
-	s.reportWith("c1", &Submit{ID: "mine", Kind: Run, Delay: second})
+	s.reportAlso("c1", &Submit{ID: "mine", Kind: Run, Delay: second})
 	s.loseDraft()
 	s.wantSuccess()
 	s.wantNoTask("mine")
@@ -76,8 +76,8 @@ func TestWithheldMessagesKeepTheirOrder(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(5, false))
 	s.runToRound(5)
-	s.reportWith("c2", messageOf(s.state.Head("c2"), "c1", "third"))
-	s.reportWith("c1", &Submit{ID: "mine", Namespace: "c1", Kind: Run, Body: []byte("second")})
+	s.reportAlso("c2", messageOf(s.state.Head("c2"), "c1", "third"))
+	s.reportAlso("c1", &Submit{ID: "mine", Namespace: "c1", Kind: Run, Body: []byte("second")})
 	s.runToEnd()
 	s.wantLog("c1", logAfter(5)+" second third")
 }
@@ -88,7 +88,7 @@ func TestEffectThatOtherWorkHasMadeImpossibleFailsItsRound(t *testing.T) {
 	s.do(loopOf(9, false))
 	s.runToRound(5)
 	timer := &Submit{ID: "mine", Kind: Run, Body: []byte("a"), Delay: second}
-	s.reportWith("c1", timer)
+	s.reportAlso("c1", timer)
 	s.do(&Submit{ID: "mine", Kind: Run, Body: []byte("b"), Delay: second})
 	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
 	s.wantRounds(Running, 4)

@@ -323,8 +323,8 @@ func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 				s.runToRound(2)
 				s.state.steps.open["l"].stretch.wanted = byFiles
 				s.runToStore()
-				s.state.steps.open["l"].stretch.wanted = noCause // or the next round would be an ordinary one
 				s.wait(x.store)
+				s.state.steps.open["l"].stretch.wanted = noCause // or the next round would be an ordinary one
 				s.runToRound(3)
 				s.runRoundIn(x.round)
 

@@ -8,7 +8,7 @@ import (
 	"farm/internal/work/kinds"
 )
 
-func (s *stretchScene) wantInterval(want int64) {
+func (s *stretchScene) wantStoreEvery(want int64) {
 	s.t.Helper()
 	if got := s.loop().StoreEvery; got != want {
 		s.t.Fatalf("the interval is %d, want %d", got, want)
@@ -38,7 +38,7 @@ func TestSlowStoresLengthenOnlyTheDefaultInterval(t *testing.T) {
 			s.runToStore()
 			s.wait(store)
 			s.runUntil(func(x *StepInfo) bool { return !x.Storing })
-			s.wantInterval(want[i])
+			s.wantStoreEvery(want[i])
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestLoopsThatMustNotRepeatHaveNoStretches(t *testing.T) {
 			c := loopOf(9, false)
 			c.Task.Options, c.StoreEvery = x.options, x.stated
 			s.do(c)
-			s.wantInterval(0)
+			s.wantStoreEvery(0)
 		})
 	}
 }
@@ -95,13 +95,13 @@ func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
 	s.do(loopOf(9, false))
 	s.do(&RaiseLevel{Level: defaultStretches})
 	s.do(loopOf(10, false))
-	s.wantInterval(0)
+	s.wantStoreEvery(0)
 
 	s = newDefaultScene(t)
 	s.beginInRound(3)
-	s.wantInterval(interval)
+	s.wantStoreEvery(interval)
 	s.do(loopOf(9, false))
-	s.wantInterval(defaultInterval)
+	s.wantStoreEvery(defaultInterval)
 	s.do(&ChangeStep{ID: "l", Change: StopStep})
 	s.runToEnd()
 	if c, r := s.state.RetryOfLoop("l", ""); r.Code != OK || c.StoreEvery != 0 {
