@@ -15299,8 +15299,8 @@ type Complete struct {
 	Notes [][]byte `protobuf:"bytes,1260,rep,name=notes,proto3" json:"notes,omitempty"`
 	// Only with DRAFT_LOST and StepPlace.reports_sprint: the messages of the last wave do not fit into one report.
 	Oversized bool `protobuf:"varint,1261,opt,name=oversized,proto3" json:"oversized,omitempty"`
-	// Only with StepPlace.falls_back: the code can wait or import namespaces, the attempt has saved a checkpoint, or messages
-	// follow its removal in a sprint. No stretch can keep that.
+	// Only with StepPlace.falls_back: the code can wait or import namespaces, the attempt has saved a checkpoint, or its namespace
+	// has sent messages to itself after its removal in a sprint. No stretch can keep that.
 	Undraftable   bool `protobuf:"varint,1262,opt,name=undraftable,proto3" json:"undraftable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -17126,7 +17126,7 @@ type StepPlace struct {
 	// Number of the stretch's tasks before this one in the namespace. With 0, a draft begins from the committed items.
 	Draft         uint64 `protobuf:"varint,31,opt,name=draft,proto3" json:"draft,omitempty"`
 	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                                    // the task runs no code, and reports all changes of the draft
-	FallsBack     bool   `protobuf:"varint,37,opt,name=falls_back,json=fallsBack,proto3" json:"falls_back,omitempty"`             // the loop heeds Complete.undraftable
+	FallsBack     bool   `protobuf:"varint,37,opt,name=falls_back,json=fallsBack,proto3" json:"falls_back,omitempty"`             // the loop heeds Complete.undraftable, and a draft goes on, empty, after a removal
 	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`             // the loop has stretches, so a killed process is no failure, also outside a stretch
 	SurvivesDrain bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"` // the loop stores the draft if its holder drains
 	// In a sprint, rounds of a stretch run without tasks. These fields have its number, which no other sprint has.

@@ -257,7 +257,7 @@ type Complete struct {
 	// Oversized means with DraftLost that the report of a sprint would not fit into the log. It needs feature level 11.
 	Oversized bool
 	// Undraftable means that the task has done, or could do, what a stretch cannot keep: its code can wait or import
-	// namespaces, it has saved a checkpoint, or messages follow its removal in a sprint. It needs feature level 12.
+	// namespaces, it has saved a checkpoint, or its namespace has sent messages to itself after its removal in a sprint. It needs feature level 12.
 	Undraftable bool
 }
 

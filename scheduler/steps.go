@@ -60,7 +60,6 @@ const (
 	memberReset                           // it was set, restored or removed after such a change
 	memberVoted                           // it wants the loop to end after this round
 	memberRemoved                         // a method of the step has removed it
-	memberLeaves                          // a stretch withholds its removal
 )
 
 // stepRecord is a plain step or a loop.

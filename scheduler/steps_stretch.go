@@ -256,9 +256,6 @@ func (s *State) applyToStretch(t *TaskRecord, c *Complete, n *NamespaceRecord, v
 		s.acceptStore(x, t, c)
 	case v.succeeds() && x.withholdsEffects(t, c, s.moment()):
 		s.carryOutVerdict(t, n, s.steps.withholdEffects(x, t, v, s.blobs.chunks))
-		if c.Removes {
-			x.followRemoval(t.Namespace)
-		}
 	default:
 		return r, false
 	}

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"farm/internal/wire"
 )
@@ -11,7 +12,8 @@ import (
 // Repeating the round as an ordinary one would be wrong too: random code would draw again, and its rare
 // events would become rarer. So from the level defaultStretches on, the task succeeds, and the stretch
 // withholds its subtasks, its timers and the removal of its namespace. The loop stores after that wave, and
-// these effects begin in the command that decides the store.
+// these effects begin in the command that decides the store. A removal empties the draft at once, so the
+// store has only what later messages of that wave have created.
 //
 // Suppose that c3 sets a timer in round 50. The tasks that end after it in that wave may send messages, and
 // these must keep their place behind those of c3. So the stretch withholds the effects of all later reports too.
@@ -99,12 +101,6 @@ func (l *stepStore) withholdEffects(x *stepRecord, t *TaskRecord, v verdict, chu
 	return verdict{report: &rest, checked: v.checked}
 }
 
-// followRemoval follows a withheld removal. The worker has given up the draft, and the store needs none.
-func (x *stepRecord) followRemoval(member string) {
-	x.stretch.drafts[x.positions[member]] = 0
-	x.members[x.positions[member]] |= memberLeaves
-}
-
 // takeEffects removes the withheld effects of a stretch, and returns them in the order of their reports.
 // The chunks of their arguments last until the end of the command. It panics if a record is damaged.
 func (l *stepStore) takeEffects(x *stepRecord, chunks *chunkStore) (list []effects) {
@@ -116,9 +112,6 @@ func (l *stepStore) takeEffects(x *stepRecord, chunks *chunkStore) (list []effec
 		l.rec.Delete(x.effectsKey(i))
 		for _, child := range e.pinned {
 			chunks.unpin(child.Options.Attached.Input)
-		}
-		if e.report.Removes {
-			x.members[x.positions[e.sender.Namespace]] &^= memberLeaves
 		}
 		list = append(list, e)
 	}
@@ -156,7 +149,7 @@ func (s *State) decideStore(x *stepRecord) {
 // outgrowsStretch reports whether a task has done what no stretch can withhold. n is its namespace.
 //
 // A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such code
-// (Complete.Undraftable). After a removal, the member has no draft for the further messages of the wave.
+// (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to itself too late.
 func (d *draftHolders) outgrowsStretch(x *stepRecord, t *TaskRecord, c *Complete, n *NamespaceRecord) bool {
 	switch {
 	case c.Status == Blocked, c.Status == Incomplete:
@@ -169,6 +162,7 @@ func (d *draftHolders) outgrowsStretch(x *stepRecord, t *TaskRecord, c *Complete
 		return x.stretch.withheld.bytes > maxWithheldBytes && len(c.Submits) > 0
 	}
 	next := x.firstHeld(loopGate)
-	hasFurtherMessages := c.Undraftable || len(n.tasks) > 1 || (next != nil && next.link().wave <= x.wave)
-	return hasFurtherMessages || !d.workers.get(t.Worker).knowsFallbacks()
+	isWaveAdmitted := next == nil || next.link().wave > x.wave
+	meetsOwnMessage := c.Undraftable || !isWaveAdmitted || slices.ContainsFunc(n.tasks[1:], (*TaskRecord).isOwnMessage)
+	return meetsOwnMessage || !d.workers.get(t.Worker).knowsFallbacks()
 }

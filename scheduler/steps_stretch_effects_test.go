@@ -105,8 +105,12 @@ func TestRemovalCommitsWithItsRound(t *testing.T) {
 	c.Removes = true
 	s.do(c)
 	s.reload()
+	s.runIn("c1", "c2")
 	s.wantLog("c0", logAfter(1))
-	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
+	store := s.reportIn("c0")
+	store.Delta = Delta{}
+	s.do(store)
+	s.runIn("c1", "c2")
 	if n := s.state.Namespace("c0"); n != nil && n.Exists() {
 		t.Errorf("the namespace stays: %+v", n)
 	}
@@ -119,7 +123,7 @@ func TestRoundThatNoStretchCanKeepIsAnOrdinaryOne(t *testing.T) {
 	for name, change := range map[string]func(*Complete){
 		"a wait":                        func(c *Complete) { c.Status = Blocked },
 		"code that the worker refuses":  func(c *Complete) { c.Status, c.Undraftable = DraftLost, true },
-		"a removal before some letters": func(c *Complete) { c.Removes, c.Undraftable = true, true },
+		"a removal before own messages": func(c *Complete) { c.Removes, c.Undraftable = true, true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)

@@ -45,10 +45,6 @@ func (x *stepRecord) storeID(position int) string {
 func (s *State) advanceStore(x *stepRecord) {
 	h := &x.stretch
 	for h.cursor < uint64(len(x.group)) && s.mayDo(stepping) {
-		if x.members[h.cursor]&memberLeaves != 0 {
-			h.cursor++
-			continue
-		}
 		task, r := s.partOf(x, int(h.cursor))
 		task.ID = x.storeID(int(h.cursor))
 		if r.Code == OK && s.Task(task.ID) != nil {

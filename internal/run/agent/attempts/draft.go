@@ -51,6 +51,7 @@ func (r DraftRef) IsDropped() bool { return r.draft != nil && r.draft.lost != ""
 type stretchPlace struct {
 	stretch, draft uint64
 	stores         bool
+	mayRemove      bool   // the draft goes on after a removal of its namespace
 	opens, reports uint64 // numbers of sprints
 }
 
@@ -59,7 +60,7 @@ func stretchPlaceOf(in *api.Assign) stretchPlace {
 		return stretchPlace{}
 	}
 	p := in.Step
-	return stretchPlace{stretch: p.Stretch, draft: p.Draft, stores: p.Stores, opens: p.OpensSprint, reports: p.ReportsSprint}
+	return stretchPlace{stretch: p.Stretch, draft: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
 }
 
 // InStretch reports whether the changes of the attempt go into a draft.
@@ -209,7 +210,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 			ns.loseDraft("an attempt was interrupted in the process with the rounds since the last store")
 		}
 		return
-	case r.Ending != api.Ending_SUCCESS || r.Removes:
+	case a.spoilsDraft(r):
 		ns.loseDraft("an earlier task of the namespace has not succeeded")
 		r.Stretch, r.Draft = a.stretch, a.draft
 		return
@@ -234,16 +235,26 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	}
 	d.keeper, d.used = nil, t.now
 	d.hasRun = d.hasRun || a.opens == 0
-	if r.Kept {
+	removes := r.Removes && a.reports == 0 // a reporting task only repeats what its calls have done
+	if r.Kept && !removes {
 		d.keeper = r.Process
 		ns.memory.record(r, keeper == nil)
 	} else if !a.stores {
 		ns.memory = keeperMemory{}
 	}
 	t.addToDraft(ns, r.takeChanges())
+	if removes {
+		t.addToDraft(ns, ItemDelta{Delete: slices.Collect(maps.Keys(ns.Items))})
+		clear(d.changed) // the farm removes the committed items before it applies the store
+	}
 	if a.stores {
 		t.store(ns, r)
 	}
+}
+
+// spoilsDraft reports whether the report of an attempt in a stretch ends its draft.
+func (a *Attempt) spoilsDraft(r *Report) bool {
+	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.mayRemove)
 }
 
 // Encoded adds the changes that the keeper of a running attempt has encoded to the draft. The attempt

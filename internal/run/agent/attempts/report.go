@@ -79,7 +79,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 	switch {
 	case r.Ending == api.Ending_FAILURE, r.Ending == api.Ending_INCOMPLETE, r.Ending == api.Ending_UNFIT, r.Ending == api.Ending_DISTURBED:
 		ns.blockedBy = a
-	case r.Removes:
+	case r.Removes && !a.mayRemove:
 		ns.blockedBy = a
 	case a.InStretch(): // the draft has the changes
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:

@@ -76,10 +76,9 @@ type member struct {
 	usage    api.Usage
 
 	// These fields describe the present round.
-	report  Report // of the part, or of the call that has failed
-	failed  bool
-	removed bool // a call has removed the namespace
-	voted   bool
+	report Report // of the part, or of the call that has failed
+	failed bool
+	voted  bool
 
 	// These fields describe the last wave.
 	inbox   []wave.Letter

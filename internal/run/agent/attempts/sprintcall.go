@@ -3,6 +3,7 @@ package attempts
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -63,6 +64,7 @@ func (p *patterns) letterID(index int) string {
 func (t *Tracker) queueCall(m *member) {
 	at, ns := m.sprint.at, m.ns
 	a := &Attempt{Namespace: ns, InSprint: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
+	a.mayRemove = m.part.Step.FallsBack
 	a.Number, a.stretch, a.draft = 1, ns.draft.stretch, ns.draft.tasks
 	if at.Wave == 0 {
 		a.Task, a.Assign, a.Work = m.partID(at.Round), m.part, m.partWork
@@ -131,11 +133,7 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 		r.Release = nil
 	}
 	m.record(a, r)
-	hasLetters := m.begun < len(m.inbox)
-	if m.removed {
-		m.report.Removes, m.report.Undraftable = true, hasLetters
-	}
-	if hasLetters && !m.failed && !m.removed {
+	if m.begun < len(m.inbox) && !m.failed {
 		t.queueCall(m)
 		t.followCancellation(m)
 		return
@@ -161,7 +159,7 @@ func (m *member) record(a *Attempt, r Report) {
 		m.begun += 1 + a.FurtherBegun
 		m.numbered += uint64(1 + a.FurtherBegun)
 	}
-	if r.Ending != api.Ending_SUCCESS { // the draft is lost, see finishInDraft
+	if a.spoilsDraft(&r) { // the draft is lost, see finishInDraft
 		if !isPart {
 			m.nameLetter(r.Complete, &m.inbox[m.begun-1])
 		}
@@ -175,8 +173,8 @@ func (m *member) record(a *Attempt, r Report) {
 	if r.Removes || r.Access != nil || len(r.Timers)+len(r.Replies)+len(r.Misfits) > 0 {
 		s.exitWith(wave.OtherSubtask)
 	}
-	m.removed = r.Removes // the draft is lost too
 	if !isPart {
+		m.followRemovals(r.Complete)
 		m.report.addEffects(r.Complete)
 		r.release()
 		return
@@ -185,6 +183,20 @@ func (m *member) record(a *Attempt, r Report) {
 	m.report = r
 	if r.Files != nil || r.Complete.Files != nil {
 		s.exitWith(wave.AfterRound)
+	}
+}
+
+// followRemovals follows the success of a letter. A removal cancels the messages that its namespace has sent to
+// itself, also those that wait in the inbox. The report of a sprint cannot tell the later ones apart.
+func (m *member) followRemovals(c *api.Complete) {
+	isOwn := func(x *api.Submit) bool { return x.Namespace == m.ns.Name }
+	switch {
+	case c.Removes:
+		m.report.Removes, m.report.Undraftable = true, false
+		rest := slices.DeleteFunc(m.inbox[m.begun:], func(l wave.Letter) bool { return l.From == m.position })
+		m.inbox = m.inbox[:m.begun+len(rest)]
+	case m.report.Removes && slices.ContainsFunc(c.Submits, isOwn):
+		m.report.Undraftable = true
 	}
 }
 

@@ -75,9 +75,6 @@ func (t *Tracker) followCancellation(m *member) {
 func (t *Tracker) admitReport(a *Attempt) bool {
 	m := a.Namespace.sprinter
 	cause := t.whyLost(a)
-	if m != nil && m.isReportedBy(a) && m.removed { // its report needs no draft
-		cause = ""
-	}
 	switch {
 	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the draft, but a loss would hide the error
 		t.endUnrun(a, t.takeReport(a))
