@@ -166,6 +166,9 @@ func (s *State) beginStretch(x *stepRecord) {
 	if cause == noCause && s.Level >= defaultStretches {
 		cause = x.fallback(lastRound, s.workers.list)
 	}
+	if cause != noCause && lastRound == byLongRound { // the store would not be early, so it needs no explanation
+		cause = byLongRound
+	}
 	if cause != noCause {
 		h.explain(cause)
 		return

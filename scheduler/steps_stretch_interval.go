@@ -148,7 +148,7 @@ func (d *draftHolders) measureRound(x *stepRecord, at moment) {
 			h.adaptInterval(min(took, c.timeToStore(usualStoreRate)))
 		}
 		if max(took-c.timeToStore(worstStoreRate), shortestRound) >= h.every {
-			h.want(byLongRound)
+			h.wanted = byLongRound
 		}
 		d.noticeWaste(x, took, at)
 	}
