@@ -140,7 +140,7 @@
 // A step runs one task, its part, in each namespace of a group, and withholds the messages of the
 // parts until their receivers are ready (steps.go). A loop is a step whose parts the scheduler creates
 // itself, round after round (steps_loop.go). Its tasks vanish with their round, and its journal keeps
-// their output, values and files (journal.go). With OpenStep.StoreEvery, many rounds form a stretch.
+// their output, values and files (journal.go). Many rounds form a stretch.
 // Their changes stay on the workers as drafts, until a store commits them together (steps_stretch.go).
 //
 // An event only counts, and marks its step as changed. Before the command ends, followUp calls
