@@ -16696,6 +16696,9 @@ type Assign struct {
 	Receivers  []string   `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                   // for a cell: the structs whose deployed methods its namespace runs
 	OtherCode  string     `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"` // for a client's call without a deployment: a message with another program that waits in the namespace
 	Step       *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                             // for the parts and messages of a step that the farm has recorded
+	// Beside the slots that loops keep, a task outside loops starts only while fewer such tasks run; 0: no limit.
+	GuestSlots   uint32 `protobuf:"varint,110,opt,name=guest_slots,json=guestSlots,proto3" json:"guest_slots,omitempty"`
+	StretchSlots uint32 `protobuf:"varint,111,opt,name=stretch_slots,json=stretchSlots,proto3" json:"stretch_slots,omitempty"` // slots that the attempt must leave to the stretches on the worker
 	// The leader sets each of these flags for all work to which it applies, because a worker of release 0.11 does
 	// without the feature otherwise.
 	MayTie             bool `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the report can have Complete.timers and Complete.replies
@@ -17041,6 +17044,20 @@ func (x *Assign) GetStep() *StepPlace {
 		return x.Step
 	}
 	return nil
+}
+
+func (x *Assign) GetGuestSlots() uint32 {
+	if x != nil {
+		return x.GuestSlots
+	}
+	return 0
+}
+
+func (x *Assign) GetStretchSlots() uint32 {
+	if x != nil {
+		return x.StretchSlots
+	}
+	return 0
 }
 
 func (x *Assign) GetMayTie() bool {
@@ -22171,7 +22188,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x87\r\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xcd\r\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -22222,7 +22239,10 @@ const file_farm_proto_rawDesc = "" +
 	"\treceivers\x18s \x03(\tR\treceivers\x12\x1e\n" +
 	"\n" +
 	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
-	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12\x18\n" +
+	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12\x1f\n" +
+	"\vguest_slots\x18n \x01(\rR\n" +
+	"guestSlots\x12#\n" +
+	"\rstretch_slots\x18o \x01(\rR\fstretchSlots\x12\x18\n" +
 	"\amay_tie\x18\x8c\x01 \x01(\bR\x06mayTie\x12\x1e\n" +
 	"\n" +
 	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1a\n" +

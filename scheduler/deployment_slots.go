@@ -67,7 +67,9 @@ func (w *Worker) averageIn(o placement.Pool) int64 {
 }
 
 // aheadFor is Worker.ahead for the slots that a task uses.
-func (w *Worker) aheadFor(t *TaskRecord) int { return aheadAt(w.averageIn(t.placing.Pool())) }
+func (w *Worker) aheadFor(t *TaskRecord) int {
+	return max(aheadAt(w.averageIn(t.placing.Pool())), w.aheadAsGuest(t))
+}
 
 func (l *workerList) setAverage(w *Worker, pool string, average int64) {
 	i, found := w.findAverage(pool)

@@ -88,6 +88,12 @@ func KeptSlots(s *State, loop string) (slots int) {
 	return slots
 }
 
+// HoldsAnchors reports whether a loop has a stretch for which it keeps slots however long it waits.
+func HoldsAnchors(s *State, loop string) bool {
+	x := s.steps.open[loop]
+	return x != nil && x.holdsAnchors(s.Level)
+}
+
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
 func WaitsForItsHolder(s *State, t *TaskRecord) bool {
 	x := s.steps.stretchOf(t)

@@ -51,6 +51,8 @@ func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	goesOnWithoutTask := hasNoTask && !sprintsOnSilentWorker(h, x.ID)
 	_, isKnown := u.ran[x.ID] // the watch begins anew at an upgrade or a restore
 	switch now := h.s.Clock; {
+	case keeps && x.State == Running && HoldsAnchors(h.s, x.ID):
+		u.ran[x.ID], u.idle[x.ID] = now, 0
 	case keeps && (x.State != Running || IsQueuePaused(h.s, x.Task)):
 		h.fail(idleKeeper, "loop %s is %s, or its queue is paused", x.ID, x.State)
 	case !isKnown || !keeps || goesOnWithoutTask || slices.ContainsFunc(h.running(), isOwn):

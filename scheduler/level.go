@@ -442,6 +442,9 @@ const (
 
 	// genuineParts is the level from which a message with the ID of a part does not pass for that part. See livePart.
 	genuineParts = 12
+	// firmAnchors is the level from which no other work takes the last slot beside a draft, and from which
+	// workers divide their slots between loops and other tasks. See steps_foothold_anchor.go.
+	firmAnchors = 12
 	// defaultStretches is the level from which a new loop has stretches by default, and from which each loop falls
 	// back to ordinary rounds by itself. See steps_stretch_interval.go, steps_stretch_effects.go and steps_stretch_failure.go.
 	defaultStretches = 12

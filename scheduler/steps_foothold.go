@@ -15,18 +15,19 @@ import (
 //
 //	against              the loop keeps
 //	a lower priority     one slot for each member, as far as the workers have slots
-//	the same priority    its share of the slots, and one slot beside its drafts until it has stored them
-//	a higher priority    nothing
+//	the same priority    its share of the slots
+//	any priority         an anchor: one slot on each worker with its drafts, until it has stored them
 //
 // The foothold belongs to the loop, and not to its tasks. It is stored, and changes only in a review:
 // a few times a second, and before each stretch.
 //
-// No rule asks what a loop waits for. A loop that has run nothing for footholdPatience keeps nothing,
-// until one of its tasks runs again. So kept slots can delay other work, but never block it.
+// No rule asks what a loop waits for. A loop that has run nothing for footholdPatience keeps only its
+// anchors, until one of its tasks runs again. So other kept slots can delay work, but never block it.
 //
 //	steps_foothold_survey.go  a review finds the workers that suit the loop
 //	steps_foothold_share.go   and divides their slots
 //	steps_foothold_layout.go  a stretch lays its members out on the seats
+//	steps_foothold_anchor.go  the anchors outlast all of this
 //	internal/placement        keep.go keeps other tasks from the seats
 
 const (
@@ -49,6 +50,9 @@ type foothold struct {
 
 	mustLeave bool  // other work has its turn in a slot that the stretch needs
 	spreadAt  int64 // log time from which a new layout is worth a store, or 0
+
+	crowded    bool // as in placement.Keep, like crowdSlots
+	crowdSlots int
 }
 
 // seat is the part of one worker that a loop keeps.
@@ -89,6 +93,9 @@ func (h *foothold) append(b []byte) []byte {
 		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, s.worker), uint64(s.slots)), uint64(s.share))
 		b = wire.AppendUint(wire.AppendBool(b, s.anchored), uint64(s.usable))
 	}
+	if h.crowded {
+		b = wire.AppendUint(b, uint64(h.crowdSlots))
+	}
 	return b
 }
 
@@ -97,6 +104,9 @@ func (h *foothold) read(r *wire.Reader) {
 	h.mustLeave, h.priority, h.each = r.Bool(), int32(r.Int()), readAmounts(r)
 	for range r.Count() {
 		h.seats = append(h.seats, seat{worker: r.String(), slots: int(r.Uint()), share: int(r.Uint()), anchored: r.Bool(), usable: int(r.Uint())})
+	}
+	if len(r.Rest()) > 0 {
+		h.crowded, h.crowdSlots = true, int(r.Uint())
 	}
 }
 
@@ -120,14 +130,12 @@ func (t *TaskRecord) tenant() placement.Loop {
 	return 0
 }
 
-// set replaces the foothold of a loop.
+// set replaces the foothold of a loop, except for the anchors of its drafts.
 func (f *footholds) set(x *stepRecord, h foothold) {
-	for _, s := range x.foothold.seats {
-		f.placement.SetKeep(s.worker, x.asTenant(), placement.Keep{})
-	}
+	f.anchorDrafts(x, &h)
+	f.release(x)
 	x.foothold = h
 	f.keep(x)
-	f.steps.touch(x)
 }
 
 // keep tells the placement about the seats of a loop.
@@ -135,12 +143,14 @@ func (f *footholds) keep(x *stepRecord) {
 	h := &x.foothold
 	for _, s := range h.seats {
 		keep := placement.Keep{Priority: h.priority, Each: h.each, Slots: s.slots, Share: s.share, Anchored: s.anchored}
+		keep.Crowded, keep.CrowdSlots = h.crowded, h.crowdSlots
 		f.placement.SetKeep(s.worker, x.asTenant(), keep)
 	}
 }
 
 // loaded follows the loading of the steps.
 func (f *footholds) loaded() {
+	f.followLevel()
 	for _, x := range f.steps.loops {
 		f.keep(x)
 		f.countSprinters(x)
@@ -170,16 +180,43 @@ func (f *footholds) mayKeep(x *stepRecord, at moment) bool {
 
 // releaseIfHalted ends the foothold of a step that may keep nothing. It follows each change of a step.
 func (f *footholds) releaseIfHalted(x *stepRecord, at moment) {
-	if x.foothold.exists() && !f.mayKeep(x, at) {
-		f.set(x, foothold{})
+	if !x.foothold.exists() {
+		return
 	}
+	f.liftAnchors(x, at)
+	awaitsStore := x.holdsAnchors(at.level) && !x.ending // the next review leaves it only its anchors
+	if !f.mayKeep(x, at) && !awaitsStore {
+		f.release(x)
+	}
+}
+
+// release ends the foothold of a loop, with its anchors.
+func (f *footholds) release(x *stepRecord) {
+	for _, s := range x.foothold.seats {
+		f.placement.SetKeep(s.worker, x.asTenant(), placement.Keep{})
+	}
+	x.foothold = foothold{}
+	f.steps.touch(x)
 }
 
 // followCommand follows each accepted command.
 func (f *footholds) followCommand(c Command, at moment) {
-	if _, changesQueue := c.(*SetQueue); changesQueue {
+	switch c.(type) {
+	case *SetQueue:
 		for _, x := range f.steps.loops {
 			f.releaseIfHalted(x, at)
+			if x.holdsAnchors(at.level) && !f.mayKeep(x, at) {
+				f.keepOnlyAnchors(x, at)
+			}
+		}
+	case *RaiseLevel:
+		if at.level < firmAnchors {
+			return
+		}
+		f.followLevel()
+		for _, x := range f.steps.loops {
+			f.set(x, x.foothold.clone())
+			f.liftAnchors(x, at)
 		}
 	}
 }
@@ -210,8 +247,14 @@ func (f *footholds) reviewDue(at moment) {
 			continue
 		}
 		f.releaseIfHalted(x, at)
-		if f.mayKeep(x, at) {
+		switch {
+		case f.mayKeep(x, at):
 			f.review(x, at)
+		case !x.holdsAnchors(at.level) || x.ending:
+		case f.awaitsResumption(x):
+			f.release(x)
+		default:
+			f.keepOnlyAnchors(x, at)
 		}
 	}
 }
@@ -239,7 +282,11 @@ func (f *footholds) review(x *stepRecord, at moment) {
 		f.divide(d, at)
 		x.foothold.idleSince = idleSince
 	default:
-		f.set(x, foothold{reviewed: at.now, mustLeave: x.stretch.isIn(sprinting)})
+		f.keepOnlyAnchors(x, at)
+		x.foothold.mustLeave = x.foothold.mustLeave || x.stretch.isIn(sprinting)
+		if x.holdsAnchors(at.level) { // its seats are no reason for further patience
+			x.foothold.idleSince = idleSince
+		}
 	}
 }
 
@@ -248,12 +295,10 @@ func (f *footholds) guide(t *TaskRecord, n *NamespaceRecord, prefer *placement.P
 	if f.counters.Level < keptSeats || len(f.steps.loops) == 0 {
 		return
 	}
-	prefer.Loop = t.tenant()
-	if prefer.Loop == 0 && n != nil { // a loop lends its seats to a task that is ahead of it in a line
-		prefer.Loop = n.tasks[len(n.tasks)-1].tenant()
-	}
+	prefer.Loop = lenderOf(t, n)
 	if x := f.steps.stretchOf(t); x != nil {
 		prefer.Bound = f.steps.hasDraft(t) || x.beginsDraftOnHolder(t, prefer)
+		prefer.Instant = x.isStoreTask(t) || x.opensSprint(t) || x.reportsSprint(t)
 	}
 }
 

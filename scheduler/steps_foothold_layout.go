@@ -79,7 +79,14 @@ func (f *footholds) largeBytes(x *stepRecord) (bytes int64) {
 
 // prepareStretch reviews a loop whose next round could begin a stretch. It returns nil for other loops.
 func (f *footholds) prepareStretch(x *stepRecord, at moment) *division {
-	if x.stretch.every == 0 || !x.stretch.proven || !f.mayKeep(x, at) {
+	if x.stretch.every == 0 || !x.stretch.proven {
+		return nil
+	}
+	defer f.leaveLimitToOthers(x, at)
+	if !f.mayKeep(x, at) {
+		if at.level >= firmAnchors { // the wish of the last stretch is void
+			f.release(x)
+		}
 		return nil
 	}
 	d := f.survey(x, at)

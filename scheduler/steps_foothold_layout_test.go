@@ -131,10 +131,10 @@ func TestNeighboursShareAWorker(t *testing.T) {
 		want  string
 	}{
 		{keptSeats - 1, []uint32{1, 1, 1}, "012012012012"},
-		{keptSeats, []uint32{1, 1, 1}, "000011112222"},
-		{keptSeats, []uint32{8, 8, 8}, "000011112222"},
-		{keptSeats, []uint32{1, 3, 2}, "001111112222"},
-		{keptSeats, []uint32{1, 1, 1, 1, 1}, "000111223344"},
+		{firmAnchors, []uint32{1, 1, 1}, "000011112222"},
+		{firmAnchors, []uint32{8, 8, 8}, "000011112222"},
+		{firmAnchors, []uint32{1, 3, 2}, "001111112222"},
+		{firmAnchors, []uint32{1, 1, 1, 1, 1}, "000111223344"},
 	} {
 		t.Run(fmt.Sprint(x.slots, " at level ", x.level), func(t *testing.T) {
 			f := beginRing(t, x.level, simulation{members: 12}, x.slots...)
@@ -156,12 +156,12 @@ func TestFewMembersMoveWhenAWorkerComesOrGoes(t *testing.T) {
 		}
 		return b.String()
 	}
-	f := beginRing(t, keptSeats, simulation{members: 48}, 1, 1, 1)
+	f := beginRing(t, firmAnchors, simulation{members: 48}, 1, 1, 1)
 	f.join("w3", 1)
 	f.store()
 	f.wantLayout(blocks(0, 12, 3, 4, 1, 12, 3, 4, 2, 12, 3, 4))
 
-	f = beginRing(t, keptSeats, simulation{members: 48}, 1, 1, 1, 1)
+	f = beginRing(t, firmAnchors, simulation{members: 48}, 1, 1, 1, 1)
 	f.do(&DrainWorker{Worker: "w1", Drain: true})
 	f.run(second / 2)
 	f.wantLayout(blocks(0, 16, 2, 16, 3, 16))
@@ -179,7 +179,7 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 		"no messages":  {false, maxRounds, "010101"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newSharedFarm(t, keptSeats, 3, 3)
+			f := newSharedFarm(t, firmAnchors, 3, 3)
 			f.hasRing = x.hasRing
 			f.openLoop("l", simulation{members: 6, every: hour, bytes: 900 << 10}, 0)
 			f.state.steps.open["l"].rounds = x.rounds
@@ -191,7 +191,7 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 
 // The last round of a sprint has sent messages, although the log has seen none.
 func TestLargeMembersOfASprintGetNewBlocks(t *testing.T) {
-	f := beginRing(t, keptSeats, simulation{members: 12, bytes: 300 << 10}, 1, 1)
+	f := beginRing(t, firmAnchors, simulation{members: 12, bytes: 300 << 10}, 1, 1)
 	f.wantLayout("000000111111")
 	f.join("w2", 1)
 	f.run(spreadAfter + second)
@@ -224,7 +224,7 @@ func TestLayoutLeavesUnsuitableWorkersOut(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newSharedFarm(t, keptSeats)
+			f := newSharedFarm(t, firmAnchors)
 			f.join("w0", 1, "label:disk=ssd")
 			f.join("w2", 1, "label:disk=ssd")
 			spoil(f)
@@ -238,7 +238,7 @@ func TestLayoutLeavesUnsuitableWorkersOut(t *testing.T) {
 
 func TestMachineGetsOnlyGroupsThatItsTokenCovers(t *testing.T) {
 	for pattern, want := range map[string]string{"l-*": "001122", "l-5": "000111"} {
-		f := beginRing(t, keptSeats, simulation{members: 6}, 1, 1)
+		f := beginRing(t, firmAnchors, simulation{members: 6}, 1, 1)
 		f.join("w2", 1)
 		token := &Token{ID: "lab", Grant: Grant{Role: RoleWorker, Queues: []string{"*"}, Namespaces: []string{pattern}}}
 		f.state.access.tokens.byID["lab"], f.state.Worker("w2").By = token, "lab"
@@ -250,7 +250,7 @@ func TestMachineGetsOnlyGroupsThatItsTokenCovers(t *testing.T) {
 }
 
 func TestMembersWithoutVariablesGetBlocksToo(t *testing.T) {
-	f := newSharedFarm(t, keptSeats, 1, 1)
+	f := newSharedFarm(t, firmAnchors, 1, 1)
 	f.takes["l"] = 20 * millisecond
 	f.do(&OpenStep{ID: "l", Group: []string{"a", "b", "c", "d"}, Rounds: 100, StoreEvery: hour, Task: &Submit{Kind: Run, Body: []byte("x")}})
 	f.run(second / 5)

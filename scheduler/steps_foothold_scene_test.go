@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,8 +13,8 @@ import (
 // returnAfter is the time after which a worker returns a task that waits for a slot.
 const returnAfter = 100 * millisecond
 
-// sharedFarm is a scene with simulated time, whose workers behave like real ones. They start their
-// tasks in the order of assignment, and return those that wait for too long, unless these have a draft.
+// sharedFarm is a scene with simulated time, whose workers behave like real ones. They divide their
+// slots between lanes, and return those that wait for too long, unless these have a draft.
 // It also plays the leader of sprints, see steps_foothold_sprint_test.go.
 type sharedFarm struct {
 	*scene
@@ -24,12 +25,16 @@ type sharedFarm struct {
 	reloads       bool             // the state is loaded again after each entry
 	sick          string           // the worker on which each attempt fails
 	sprints       map[uint64]*playedSprint
+	allowances    map[AttemptRef]allowance
 }
+
+// allowance is the result of Worker.Allowance when an attempt has arrived.
+type allowance struct{ guestSlots, stretchSlots int }
 
 // newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
 func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
 	f := &sharedFarm{scene: &scene{state: mustLoad(plainRecords{}), t: t}, arrived: map[AttemptRef]int64{}, ends: map[AttemptRef]int64{},
-		takes: map[string]int64{}, busy: map[string]int64{}, sprints: map[uint64]*playedSprint{}}
+		takes: map[string]int64{}, busy: map[string]int64{}, sprints: map[uint64]*playedSprint{}, allowances: map[AttemptRef]allowance{}}
 	f.wait(1000 * second)
 	f.do(&RaiseLevel{level})
 	for i, n := range slots {
@@ -45,7 +50,7 @@ func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
 
 // join starts a worker with one GPU, and a CPU for each slot.
 func (f *sharedFarm) join(id string, slots uint32, labels ...string) {
-	c := &WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: slots, Has: append([]string{"level:10", "level:11", "level:9"}, labels...)}
+	c := &WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: slots, Has: append([]string{"level:10", "level:11", "level:12", "level:9"}, labels...)}
 	c.Offer.Amounts = resources.Amounts{CPUs: slots, Counted: map[string]uint32{"gpu": 1}}
 	slices.Sort(c.Has)
 	f.do(c)
@@ -66,6 +71,9 @@ func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", p
 // openLoop begins a loop whose parts take 50 ms.
 func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
 	c := &OpenStep{ID: id, Rounds: maxRounds, StoreEvery: x.every, Task: &Submit{Kind: Run, Body: []byte("x"), Priority: priority, Retries: x.retries, Options: x.options}}
+	if x.every == 0 && f.state.Level >= defaultStretches {
+		c.StoreEvery = millisecond // it stores each round
+	}
 	state := Delta{Put: []Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
 	for i := range x.members {
 		c.Group = append(c.Group, memberOf(id, i))
@@ -120,54 +128,101 @@ func (f *sharedFarm) runsPart(t *TaskRecord) bool {
 
 func refOf(t *TaskRecord) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
 
+// laneOf returns the loop of a task in a stretch, or "guests", or "".
+func (f *sharedFarm) laneOf(t *TaskRecord) string {
+	switch x := f.state.steps.stretchOf(t); {
+	case x != nil:
+		return x.id
+	case f.allowances[refOf(t)].guestSlots > 0:
+		return "guests"
+	}
+	return ""
+}
+
 // start lets a worker start what it can. It returns the attempts that run, and those that it could return.
 func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
+	type entrant struct {
+		lane    string
+		arrived int64
+		asked   resources.Amounts
+		task    *TaskRecord
+		call    *playedCall
+	}
 	var used resources.Sum
-	var queued []*TaskRecord
+	var queue []entrant
+	inLane, free := map[string]int{}, int(w.Slots)
+	take := func(e entrant) {
+		free--
+		inLane[e.lane]++
+		if e.lane == "" && e.task.link() == nil {
+			inLane["earlier guests"]++
+		}
+		used.Add(e.asked)
+	}
 	for _, t := range w.assigned() {
+		isFirst := t.Home() == "" || f.state.Head(t.Home()) == t
+		if isFirst && f.arrived[refOf(t)] == 0 {
+			f.arrived[refOf(t)] = f.now
+			guestSlots, stretchSlots := w.Allowance(t, f.state.Namespace(t.Home()))
+			f.allowances[refOf(t)] = allowance{guestSlots, stretchSlots}
+		}
+		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.requirement().Amounts, task: t}
 		switch {
 		case f.ends[refOf(t)] != 0:
 			running = append(running, t)
-			used.Add(t.requirement().Amounts)
-		case t.Home() == "" || f.state.Head(t.Home()) == t:
-			queued = append(queued, t)
+			take(e)
+		case isFirst:
+			queue = append(queue, e)
 		}
 	}
-	calls, free := f.callsOn(w), int(w.Slots)-len(running)
-	take := func(asked resources.Amounts) bool {
-		if free <= 0 || !used.Fits(w.Offer.Amounts, int(w.Slots), asked) {
-			return false
-		}
-		free--
-		used.Add(asked)
-		return true
-	}
-	for _, c := range calls {
-		if c.ends != 0 {
-			take(c.asked)
+	for _, c := range f.callsOn(w) {
+		if e := (entrant{lane: c.loop, arrived: c.arrived, asked: c.asked, call: c}); c.ends != 0 {
+			take(e)
+		} else {
+			queue = append(queue, e)
 		}
 	}
-	startCallsBefore := func(arrival int64) {
-		for _, c := range calls {
-			if c.ends == 0 && c.arrived < arrival && take(c.asked) {
-				c.ends = f.now + c.takes
-			}
+	room := func(t *TaskRecord) int {
+		a := f.allowances[refOf(t)]
+		left := int(w.Slots) - a.stretchSlots - inLane[""] - inLane["guests"]
+		if a.guestSlots > 0 {
+			return min(left, a.guestSlots-inLane["guests"]-inLane["earlier guests"])
 		}
+		return left
 	}
-	for _, t := range queued {
-		if f.arrived[refOf(t)] == 0 {
-			f.arrived[refOf(t)] = f.now
-		}
-		startCallsBefore(f.arrived[refOf(t)])
-		switch {
-		case take(t.requirement().Amounts):
-			f.ends[refOf(t)] = f.now + f.durationOf(t)
-			running = append(running, t)
-		case f.state.DraftOf(t).Count == 0 && !f.state.steps.of(t).opensSprint(t):
-			waiting = append(waiting, t)
-		}
+	canStart := func(e entrant) bool {
+		isInStretch := e.lane != "" && e.lane != "guests"
+		return used.Fits(w.Offer.Amounts, int(w.Slots), e.asked) && (isInStretch || room(e.task) > 0)
 	}
-	startCallsBefore(f.now + 1)
+	for free > 0 {
+		slices.SortStableFunc(queue, func(a, b entrant) int {
+			return cmp.Or(inLane[a.lane]-inLane[b.lane], cmp.Compare(a.arrived, b.arrived))
+		})
+		i := slices.IndexFunc(queue, canStart)
+		if i < 0 {
+			break
+		}
+		e := queue[i]
+		queue = slices.Delete(queue, i, i+1)
+		take(e)
+		if e.call != nil {
+			e.call.ends = f.now + e.call.takes
+			continue
+		}
+		f.ends[refOf(e.task)] = f.now + f.durationOf(e.task)
+		running = append(running, e.task)
+	}
+	for _, e := range queue {
+		t := e.task
+		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.of(t).opensSprint(t) {
+			continue
+		}
+		if isOwed := f.state.steps.stretchOf(t) == nil && f.allowances[refOf(t)].stretchSlots > 0 && room(t) > 0; isOwed {
+			inLane[e.lane]++
+			continue
+		}
+		waiting = append(waiting, t)
+	}
 	return running, waiting
 }
 

@@ -18,6 +18,9 @@ import (
 // learns that it must leave. It stores after its round, and the next stretch lays all members out on
 // the first two workers. A share consists of whole workers where possible, because a worker does not
 // know whose turn it is.
+//
+// If the loops outnumber the slots, they are a crowd. They keep all slots but one in common, take
+// turns in them, and begin no stretch. So all of them advance alike, and other tasks have a slot too.
 
 func (d *division) sum(of func(*site) int) (total int) {
 	for _, s := range d.sites {
@@ -32,7 +35,8 @@ func (f *footholds) divide(d *division, at moment) {
 	share := 0
 	if d.limit == 0 { // the tasks under one limit start in their order
 		d.findRivals(f.placement, wanted)
-		share = min(wanted, d.fairShare())
+		fair, slots := d.fairShare()
+		share, d.crowded = min(wanted, fair), d.isCrowded(slots)
 	}
 	d.fill(share, wanted)
 	f.set(x, d.foothold(at))
@@ -42,7 +46,7 @@ func (f *footholds) divide(d *division, at moment) {
 			f.set(x, d.foothold(at))
 		}
 	}
-	x.foothold.mustLeave = d.mustLeave()
+	x.foothold.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderRival(x))
 	if d.gainsFromLayout() {
 		x.foothold.spreadAt = x.stretch.began + f.spreadDelay(x)
 	}
@@ -85,8 +89,9 @@ func (d *division) findRivals(p *placement.Placement, most int) {
 	}
 }
 
-// fairShare returns the number of slots that the loop may keep from work with the same priority.
-func (d *division) fairShare() int {
+// fairShare returns the number of slots that the loop may keep from work with the same priority, and
+// the number that all parties divide.
+func (d *division) fairShare() (share, all int) {
 	type party struct {
 		loop  placement.Loop
 		token string
@@ -116,8 +121,41 @@ func (d *division) fairShare() int {
 			}
 		}
 	}
-	all := d.sum(func(s *site) int { return s.on.place.RoomFor(x.asTenant(), x.task.Priority, each).Open })
-	return max(all/max(len(parties), 2), 1)
+	all = d.sum(func(s *site) int { return s.on.place.RoomFor(x.asTenant(), x.task.Priority, each).Open })
+	return max(all/max(len(parties), 2), 1), all
+}
+
+// isCrowded reports whether the slots are too few to give each loop one, and a further one to the waiting tasks.
+func (d *division) isCrowded(slots int) bool {
+	if d.level < firmAnchors {
+		return false
+	}
+	priority := d.loop.task.Priority
+	parties := map[placement.Loop]bool{d.loop.asTenant(): true} // 0 stands for all tasks outside loops
+	for _, r := range d.rivals {
+		if t := r.First.Owner.(*TaskRecord); t.Priority == priority {
+			parties[t.tenant()] = true
+		}
+	}
+	for _, s := range d.sites {
+		for _, loop := range s.on.place.Claimants(priority) {
+			parties[loop] = true
+		}
+	}
+	return len(parties) > max(slots, 1)
+}
+
+// crowdSlots returns the most slots that a crowd keeps on the site with the loop's share.
+func (d *division) crowdSlots() int {
+	i := slices.IndexFunc(d.sites, func(s *site) bool { return s.share > 0 })
+	if i < 0 {
+		return 0
+	}
+	s := d.sites[i]
+	if i == len(d.sites)-1 {
+		return min(s.Open-1, s.ceiling)
+	}
+	return min(s.Open, s.ceiling)
 }
 
 // fill spreads a share and all wanted slots over the sites. Both stay where the members are, and
@@ -177,6 +215,9 @@ func raise(count *int, goal int, left *int) {
 
 // findUsable counts the slots on which members could be laid out now. Waiting tasks get the last ones.
 func (d *division) findUsable() {
+	if d.crowded {
+		return
+	}
 	if d.limit != 0 { // a member that waits on its holder would use up the limit
 		return
 	}
@@ -198,6 +239,9 @@ func (d *division) findUsable() {
 			left -= given
 		}
 	}
+	if d.level >= firmAnchors {
+		d.vacateForRivals()
+	}
 }
 
 // makeRoomFor lowers the ceiling of one site if the loops shut a waiting task out, and reports whether
@@ -218,6 +262,9 @@ func (d *division) makeRoomFor(t *placement.Task) bool {
 // foothold returns the result of fill.
 func (d *division) foothold(at moment) foothold {
 	h := foothold{reviewed: at.now, priority: d.loop.task.Priority, each: d.each}
+	if d.crowded {
+		h.crowded, h.crowdSlots = true, d.crowdSlots()
+	}
 	for _, s := range d.sites {
 		awaitsDrafts := d.loop.stretch.isOpen() && s.members > 0 && s.usable > 0
 		s.anchored = d.limit == 0 && (s.drafts > 0 || awaitsDrafts)
@@ -225,6 +272,10 @@ func (d *division) foothold(at moment) foothold {
 		if s.slots > 0 {
 			h.seats = append(h.seats, s.seat)
 		}
+	}
+	if len(d.silent) > 0 {
+		h.seats = append(h.seats, d.silent...)
+		slices.SortFunc(h.seats, func(a, b seat) int { return cmp.Compare(a.worker, b.worker) })
 	}
 	return h
 }
@@ -235,6 +286,9 @@ func (d *division) foothold(at moment) foothold {
 func (d *division) mustLeave() bool {
 	if d.limit != 0 || len(d.sites) == 0 {
 		return false
+	}
+	if d.crowded {
+		return true
 	}
 	isGivenUp := func(s *site) bool { return s.usable == 0 && (s.share == 0 || s.outranked) }
 	if d.loop.stretch.isOpen() {

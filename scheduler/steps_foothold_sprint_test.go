@@ -25,6 +25,7 @@ type playedSprint struct {
 }
 
 type playedCall struct {
+	loop                 string
 	on                   *Worker
 	asked                resources.Amounts
 	takes, arrived, ends int64 // ends is 0 while it waits
@@ -118,7 +119,7 @@ func (f *sharedFarm) sendWave(v SprintInfo) {
 	p.waveBegan = f.now
 	asked := f.state.steps.open[v.Loop].task.Options.Requires.forPlacement().Amounts
 	for _, name := range v.Group {
-		p.calls = append(p.calls, &playedCall{on: f.state.holders.of(name), asked: asked, takes: takes, arrived: f.now})
+		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.holders.of(name), asked: asked, takes: takes, arrived: f.now})
 	}
 }
 
@@ -197,7 +198,7 @@ func TestSprintStoresOnceForEachChange(t *testing.T) {
 }
 
 func TestSprintSpreadsToJoiningWorkers(t *testing.T) {
-	f := newSharedFarm(t, keptSeats, 1)
+	f := newSharedFarm(t, firmAnchors, 1)
 	f.openLoop("l", simulation{members: 6, every: hour, sprints: true}, 0)
 	f.run(second)
 	f.join("w1", 1)
@@ -225,13 +226,11 @@ func TestSprintLeavesEvenItsShareToAHigherPriority(t *testing.T) {
 	f.openMap(8, hour, 1, nil)
 	f.run(second)
 	f.wantRunning("map", 4)
-	if list := f.state.Sprints(f.now); len(list) != 1 || !list[0].EndsWithRound {
-		t.Errorf("the sprints are %+v", list)
-	}
+	f.wantStored(19)
 }
 
 func TestSprintKeepsItsWorkersBusy(t *testing.T) {
-	f := newSharedFarm(t, keptSeats, 2, 4)
+	f := newSharedFarm(t, firmAnchors, 2, 4)
 	wantBusy := func(want string) {
 		t.Helper()
 		for range 2 {

@@ -28,13 +28,16 @@ type site struct {
 // division is the state of one review.
 type division struct {
 	loop    *stepRecord
+	level   uint64
 	each    resources.Amounts
 	sites   []*site // by the ID of their worker
 	rivals  []placement.Rival
-	limit   int  // of the concurrency of the loop's parts, or 0
-	strayed bool // a member of the open stretch is on no site
-	runs    bool // a connected worker can be running a task of the loop
-	cutOff  bool // a silent worker has a draft of the loop
+	limit   int    // of the concurrency of the loop's parts, or 0
+	strayed bool   // a member of the open stretch is on no site
+	runs    bool   // a connected worker can be running a task of the loop
+	cutOff  bool   // a silent worker has a draft of the loop
+	crowded bool   // the loops with its priority outnumber their slots
+	silent  []seat // the present seats on the silent workers with drafts
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
@@ -53,7 +56,7 @@ func (f *footholds) probeOf(x *stepRecord) *TaskRecord {
 // survey finds the sites of a loop.
 func (f *footholds) survey(x *stepRecord, at moment) *division {
 	probe, s := f.probeOf(x), f.settingsOf(x)
-	d := &division{loop: x, each: probe.requirement().Amounts}
+	d := &division{loop: x, level: at.level, each: probe.requirement().Amounts}
 	inQueue, inKey := s.Limits.Concurrency, s.KeyLimits.Concurrency
 	d.limit = int(min(cmp.Or(inQueue, inKey), cmp.Or(inKey, inQueue)))
 	if !probe.deployedPool().IsOrdinary() && probe.Requirements() == nil { // its parts have slots of their own
@@ -65,6 +68,9 @@ func (f *footholds) survey(x *stepRecord, at moment) *division {
 	for _, w := range f.workers.list {
 		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
 			d.cutOff = d.cutOff || drafts[w] > 0
+			if before := x.foothold.seatOn(w.ID); x.holdsAnchors(at.level) && drafts[w] > 0 && before.slots > 0 {
+				d.silent = append(d.silent, before)
+			}
 			continue
 		}
 		canRun := !w.Drain && w.place.Meets(needs) && w.Offer.Covers(d.each)
@@ -128,8 +134,11 @@ func (f *footholds) admitsGroup(x *stepRecord, probe *TaskRecord) func(*Worker) 
 
 // isWorking reports whether a worker can be running the loop. A task that waits on its worker behind
 // other work does not count. A sprint has no tasks. It runs unless one of its workers is silent, or is
-// filled by other work.
+// filled by other work. A stretch for whose silent worker the farm still waits counts as working too.
 func (d *division) isWorking() bool {
+	if len(d.silent) > 0 {
+		return true
+	}
 	if d.loop.stretch.isIn(sprinting) {
 		isFilled := func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 }
 		return !d.cutOff && !slices.ContainsFunc(d.sites, isFilled)

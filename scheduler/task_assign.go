@@ -92,10 +92,12 @@ func (s *State) assignCandidates() (barred bool) {
 		s.footholds.guide(t, n, &prefer)
 		switch w := s.namespaces.preferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
-		case s.mustHold(t):
+			s.footholds.skipCrowd(t)
+		case s.mustHold(t), s.footholds.keepsLimitFrom(t):
 			s.skip(t)
 		case s.steps.hasDraft(t):
 			barred = !s.placeOnDraft(n, t) || barred
+			s.footholds.followAssignment(t)
 		case s.steps.misplacesDraft(t, w.Owner.(*Worker)):
 			s.steps.abandonStretch(s.steps.of(t), s.Clock)
 			s.skip(t)
@@ -120,6 +122,7 @@ func (s *State) assignCandidates() (barred bool) {
 			s.returnToLines(t)
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*Worker))
+			s.footholds.followAssignment(t)
 		default:
 			s.assign(t, w.Owner.(*Worker), false)
 		}

@@ -33,6 +33,8 @@ type Worker struct {
 	bytes int              // sum of their attemptBytes
 	place placement.Worker // see equip and workerList.changed
 	dirty bool
+
+	divides bool // the result of dividesSlots
 }
 
 // Busy returns the number of attempts that the worker may be running in its ordinary slots. Each
@@ -66,10 +68,11 @@ func (w *Worker) has(t *TaskRecord) bool {
 func (w *Worker) equip(has []string) {
 	w.Has = slices.Clone(has)
 	w.place.Owner, w.place.ID, w.place.Has = w, w.ID, w.Has
+	w.divides = w.dividesSlots()
 }
 
 func (w *Worker) capacity() placement.Capacity {
-	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain}
+	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain, Divides: w.divides}
 }
 
 // welcomeWorker registers a worker, and lets its lost attempts continue.

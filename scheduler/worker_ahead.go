@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/placement"
 )
 
 // The load of a worker is the number of its private tasks and of namespaces with running tasks.
@@ -36,6 +37,40 @@ func (w *Worker) ahead() int { return aheadAt(w.Average) }
 // aheadAt is Worker.ahead for an average duration.
 func aheadAt(average int64) int {
 	return int(min(max(lookahead/max(average, 1)-1, 0), maxAhead))
+}
+
+// Beside the slots that loops keep, the other tasks have an average of their own, which is stored like that
+// of a pool. Otherwise each long part of a loop would end their advance, and short parts would begin one
+// for tasks that take hours.
+
+// guestPool stands for that average.
+var guestPool = placement.Pool{Name: placement.GuestPool, Slots: 1}
+
+// isGuestOn reports whether a task runs beside the slots that loops keep on a worker.
+func (t *TaskRecord) isGuestOn(w *Worker) bool {
+	return w.place.DividesSlots() && t.tenant() == 0 && t.placing.Pool().IsOrdinary()
+}
+
+// measureGuest follows the report of an attempt.
+func (l *workerList) measureGuest(t *TaskRecord, took int64) {
+	if w := l.get(t.Worker); t.isGuestOn(w) {
+		l.measureIn(w, guestPool, took)
+	}
+}
+
+// stopGuestsAhead is the part of stopAhead for that average.
+func (l *workerList) stopGuestsAhead(w *Worker) {
+	if w.averageIn(guestPool) < lookahead {
+		l.stopAheadIn(w, guestPool)
+	}
+}
+
+// aheadAsGuest is Worker.ahead for that average. It returns 0 for other tasks.
+func (w *Worker) aheadAsGuest(t *TaskRecord) int {
+	if !t.isGuestOn(w) {
+		return 0
+	}
+	return aheadAt(w.averageIn(guestPool))
 }
 
 // The leader and the worker hold each assigned attempt in memory, and one entry can assign or revoke all of them. So the work

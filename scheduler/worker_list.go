@@ -76,6 +76,7 @@ func smoothed(average, took int64) int64 {
 func (l *workerList) measureReport(t *TaskRecord, status Status, took int64) {
 	if !status.faulted() && status != Elsewhere {
 		l.measureIn(l.get(t.Worker), t.placing.Pool(), took)
+		l.measureGuest(t, took)
 	}
 }
 
@@ -83,6 +84,7 @@ func (l *workerList) measureReport(t *TaskRecord, status Status, took int64) {
 func (l *workerList) stopAhead(w *Worker) {
 	w.Average = max(w.Average, lookahead)
 	w.place.StopAhead()
+	l.stopGuestsAhead(w)
 	l.touch(w)
 }
 

@@ -85,6 +85,14 @@ func (s *Sum) Plus(requirement Amounts, count int) Sum {
 	return c
 }
 
+// With returns the sum together with the attempts of another one.
+func (s *Sum) With(other *Sum) Sum {
+	c := s.clone()
+	c.change(other.asked, 1)
+	c.noCPUs, c.noMemory = s.noCPUs+other.noCPUs, s.noMemory+other.noMemory
+	return c
+}
+
 // Minus returns the sum without some of its attempts.
 func (s *Sum) Minus(part *Sum) Sum {
 	c := s.clone()

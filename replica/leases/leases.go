@@ -575,6 +575,10 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Step.SurvivesDrain = d.Stretch != 0
 		a.Work = x.loopArgs.lend(d.Lender, a.Work)
 	}
+	if w := s.Worker(x.worker); w != nil && a.Step.GetStretch() == 0 {
+		guestSlots, stretchSlots := w.Allowance(t, s.Namespace(t.Home()))
+		a.GuestSlots, a.StretchSlots = uint32(guestSlots), uint32(stretchSlots)
+	}
 	if t.Options != nil {
 		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
 		a.Attached = apiconv.Attachments(t.Options.Attached)

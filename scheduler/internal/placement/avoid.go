@@ -256,7 +256,7 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worke
 	}
 	best, o := chosen, t.Pool()
 	consider := func(w *Worker, hasCapacity bool) {
-		if !hasCapacity || isUnwanted(w) || w.isKeptFrom(t, prefer.Loop) {
+		if !hasCapacity || isUnwanted(w) || w.isKeptFrom(t, prefer) {
 			return
 		}
 		if best == chosen || w.isFreerThan(best, o) {

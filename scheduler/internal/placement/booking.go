@@ -46,7 +46,7 @@ func (p *Placement) Release(b Booking, served uint64) {
 	if j := b.Task.bucket.subqueue.job; j != nil {
 		p.endAttempt(&j.limiter)
 	}
-	p.releaseShares(b.Task, served)
+	p.releaseShares(b.Task, b.turnAt(served))
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() {
 			p.endAttempt(&k.limiter)

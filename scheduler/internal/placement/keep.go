@@ -12,7 +12,7 @@ import (
 // booked on it.
 //
 // Idle slots count as load for the tasks from which they are kept. These tasks also get nothing in
-// advance on that worker, because the worker would start them in the next free slot.
+// advance on a worker that would start them in the next free slot. keep_anchor.go has the other workers.
 //
 // The heaps know nothing of this, so a farm without such loops pays nothing. Take looks for a worker
 // on which the candidate leaves the kept slots free (keep_choice.go). If there is none, Next skips
@@ -22,15 +22,19 @@ import (
 // Loop names a loop. The zero value stands for the tasks outside loops.
 type Loop uint64
 
-// Keep is the part of a worker that a loop keeps. Tasks of a higher priority can always use it.
+// Keep is the part of a worker that a loop keeps. Tasks of a higher priority can use all but the anchor.
 type Keep struct {
 	Priority int32
 	Each     resources.Amounts // what each task of the loop asks for
 	Slots    int               // kept from lower priorities
 	Share    int               // the part of Slots that is also kept from the same priority
-	// Anchored keeps one slot from the same priority even if Share is 0. Other loops can plan with
-	// that slot, because this loop is ready to leave it.
+	// Anchored keeps one slot from the same priority even if Share is 0, and after HoldAnchors from all
+	// priorities. Other loops can plan with that slot, because this loop is ready to leave it.
 	Anchored bool
+	// Crowded means that the loop keeps its Share in common with the other such loops of its priority.
+	// Together they keep at most CrowdSlots.
+	Crowded    bool
+	CrowdSlots int
 }
 
 // from returns the number of slots that are kept from the tasks with a priority.
@@ -38,7 +42,7 @@ func (k *Keep) from(priority int32) int {
 	switch {
 	case priority < k.Priority:
 		return k.Slots
-	case priority > k.Priority:
+	case priority > k.Priority, k.Crowded:
 		return 0
 	case k.Anchored:
 		return max(k.Share, 1)
@@ -55,13 +59,18 @@ type tenant struct {
 	lines  map[string]int // booked attempts by Booking.Line
 }
 
+func (k *tenant) bookings() occupancy { return occupancy{k.used, k.booked} }
+
 // tenancy has the tenants of all workers.
 type tenancy struct {
 	// byWorker has the IDs of workers as keys. So a keep outlasts its worker, like the caller's record of it.
 	byWorker map[string][]*tenant
 	keeps    int          // tenants that keep slots
 	used     map[Loop]int // booked slots on all workers
+	shares   map[Loop]int // slots that a loop keeps for itself from its own priority, on all workers
 	awaited  []*Worker    // see await
+
+	holdsAnchors bool // see HoldAnchors
 }
 
 func (w *Worker) tenants() []*tenant { return w.in.tenancy.byWorker[w.ID] }
@@ -100,8 +109,12 @@ func (p *Placement) SetKeep(worker string, loop Loop, keep Keep) {
 	y := &p.tenancy
 	k := y.open(worker, loop)
 	y.keeps += min(keep.Slots, 1) - min(k.Slots, 1)
+	addTo(y.shares, loop, keep.from(keep.Priority)-k.from(k.Priority))
 	k.Keep = keep
 	y.removeIfUnused(worker, k)
+	if i, found := indexOf(p.workers, &Worker{ID: worker}); found && y.holdsAnchors {
+		p.updateWorker(p.workers[i]) // see hasDividedCapacity
+	}
 }
 
 // count adds a booking to its loop, or removes it if by is -1. Booking.Shared is of no use here,
@@ -146,7 +159,8 @@ func (w *Worker) IsUsedBy(loop Loop) bool {
 // LoopsKeepingFrom returns the loops that keep slots of the worker from the tasks with a priority, in ascending order.
 func (w *Worker) LoopsKeepingFrom(priority int32) (loops []Loop) {
 	for _, k := range w.tenants() {
-		if k.from(priority) > 0 {
+		isKept := k.from(priority) > 0 || (k.isInCrowd(priority) && k.Share > 0)
+		if isKept || (k.Anchored && w.in.tenancy.holdsAnchors) {
 			loops = append(loops, k.loop)
 		}
 	}
@@ -160,9 +174,11 @@ func (w *Worker) OwesKeptSlot(priority int32) bool {
 	if w.in.tenancy.keeps == 0 {
 		return false
 	}
-	kept := keptFrom(priority, 0)
-	if !w.hasKept(kept) {
+	if !w.keepsFrom(priority, 0) {
 		return false
 	}
-	return w.present().withIdle(w, kept).slots > int(w.capacity.Slots)
+	if w.in.tenancy.holdsAnchors {
+		return w.takenFromGuests(priority, 0).slots+w.runningGuests(priority).slots > int(w.capacity.Slots)
+	}
+	return w.present().withIdle(w, keptFrom(priority, 0)).slots > int(w.capacity.Slots)
 }

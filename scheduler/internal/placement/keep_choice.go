@@ -26,15 +26,27 @@ func (p *Placement) takeBesideKeeps(t *Task, prefer Preference) *Worker {
 }
 
 // isKeptFrom reports whether a candidate must leave the capacity of the worker to others.
-func (w *Worker) isKeptFrom(t *Task, loop Loop) bool {
+func (w *Worker) isKeptFrom(t *Task, prefer Preference) bool {
 	if w.in.tenancy.keeps == 0 || !t.Pool().IsOrdinary() {
 		return false
 	}
+	if w.in.tenancy.holdsAnchors {
+		return !w.admits(t, prefer)
+	}
+	loop := prefer.Loop
 	if own := w.in.tenancy.find(w.ID, loop); own != nil && own.used < own.Share {
 		return false // even if loops outnumber the slots, so that their shares overlap
 	}
 	kept := keptFrom(t.priority, loop)
 	return w.isAwaitedByLarger || (w.hasKept(kept) && w.present().withIdle(w, kept).roomOn(w, t.requirement().Amounts) == 0)
+}
+
+// putsOff reports whether a candidate that is bound to the worker must leave the next slot to others.
+func (w *Worker) putsOff(t *Task, prefer Preference) bool {
+	if w.in.tenancy.holdsAnchors {
+		return !w.admitsBound(t, prefer)
+	}
+	return w.owesNextSlot(t, prefer.Loop)
 }
 
 // owesNextSlot reports whether the worker is busy, although another loop has not got all slots that it keeps
@@ -46,7 +58,11 @@ func (w *Worker) owesNextSlot(t *Task, loop Loop) bool {
 
 // LetsQueue reports whether the kept slots allow a task that Take has dequeued to wait on the worker.
 func (w *Worker) LetsQueue(t *Task, loop Loop) bool {
-	return !w.isKeptFrom(t, loop) || w.hasShareOf(loop)
+	if w.hasShareOf(loop) {
+		return w.leavesAnchors(t, w.tenantOrNone(loop))
+	}
+	isUndisputed := w.in.tenancy.holdsAnchors && !w.keepsFrom(t.priority, loop) && !w.isAwaitedByLarger
+	return isUndisputed || !w.isKeptFrom(t, Preference{Loop: loop})
 }
 
 // unkept returns the number of free slots that no other loop keeps, and in which a task would fit.
@@ -69,7 +85,7 @@ func appeal(free, unkept int) int {
 
 // freestBesideKeeps is like chooseWorker. It examines only the workers that have more free slots than the result.
 func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worker) {
-	takes := func(w *Worker) bool { return w.hasCapacity() && !w.isKeptFrom(t, prefer.Loop) }
+	takes := func(w *Worker) bool { return w.hasCapacity() && !w.isKeptFrom(t, prefer) }
 	appealOf := func(w *Worker) int { return appeal(w.freeSlots(), w.unkept(t, prefer.Loop)) }
 	h := prefer.Holder
 	canStay := h != nil && g.has(h) && takes(h)
@@ -106,7 +122,7 @@ func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worke
 // firstBesideKeeps is like chooseFor. It borrows a kept slot only if no other one is free.
 func (p *Placement) firstBesideKeeps(t *Task, prefer Preference) *Worker {
 	g, r := t.group(), t.requirement()
-	takes := func(w *Worker) bool { return w.canStart(r, p.now) && !w.isKeptFrom(t, prefer.Loop) }
+	takes := func(w *Worker) bool { return w.canStart(r, p.now) && !w.isKeptFrom(t, prefer) }
 	takesUnkept := func(w *Worker) bool { return takes(w) && w.unkept(t, prefer.Loop) > 0 }
 	for _, accept := range []func(*Worker) bool{takesUnkept, takes} {
 		if h := prefer.Holder; h != nil && g.has(h) && accept(h) {
@@ -133,7 +149,7 @@ func (p *Placement) await(t *Task, loop Loop) {
 	switch {
 	case w == nil:
 		p.Skip(t)
-	case w.hasKept(keptFrom(t.priority, loop)):
+	case w.keepsFrom(t.priority, loop):
 		w.isAwaitedByLarger = true
 		p.tenancy.awaited = append(p.tenancy.awaited, w)
 		p.Skip(t)

@@ -47,6 +47,13 @@ func (o occupancy) plus(each resources.Amounts, count int) occupancy {
 	return occupancy{o.slots + count, o.sum.Plus(each, count)}
 }
 
+func (o occupancy) with(other occupancy) occupancy {
+	if other.slots == 0 {
+		return o
+	}
+	return occupancy{o.slots + other.slots, o.sum.With(&other.sum)}
+}
+
 // withIdle adds the selected slots that no task of their loop has booked.
 func (o occupancy) withIdle(w *Worker, kept keptSlots) occupancy {
 	for _, k := range w.tenants() {
@@ -89,8 +96,8 @@ func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room
 		return kept(k)
 	}
 	shared := func(k *tenant) int {
-		if k.Priority == priority {
-			return min(kept(k), k.Share)
+		if k.Priority == priority && k.loop != loop {
+			return k.Share
 		}
 		return kept(k)
 	}
@@ -99,13 +106,19 @@ func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room
 		others = occupancy{max(w.load-own.used, 0), w.sum.Minus(&own.booked)}
 	}
 	shares := occupancy{}.withAll(w, shared)
-	return Room{
+	room := Room{
 		Excess:   shares.slots - int(w.capacity.Slots),
 		Open:     occupancy{}.withAll(w, higher).roomOn(w, each),
 		Unshared: shares.roomOn(w, each),
 		Vacant:   others.roomOn(w, each),
 		Free:     others.withIdle(w, kept).roomOn(w, each),
 	}
+	if w.in.tenancy.holdsAnchors {
+		guests := w.runningGuests(lowest)
+		room.Vacant = guests.with(w.takenByLoops(loop, nothingKept)).roomOn(w, each)
+		room.Free = w.runningGuests(priority).with(w.takenFromGuests(priority, loop)).roomOn(w, each)
+	}
+	return room
 }
 
 // RoomBeside returns the number of a loop's tasks that leave room on the worker for a candidate with
@@ -124,18 +137,30 @@ func (w *Worker) Peers(priority int32) (loops []Loop) {
 	return loops
 }
 
-// couldTake reports whether the kept slots leave room for a candidate once all other tasks have ended.
+// Claimants is like Peers, without the loops that only use slots which nobody else wants.
+func (w *Worker) Claimants(priority int32) (loops []Loop) {
+	for _, k := range w.tenants() {
+		if k.Priority == priority && (k.Share > 0 || k.Crowded) {
+			loops = append(loops, k.loop)
+		}
+	}
+	return loops
+}
+
+// couldTake reports whether the kept slots leave room for a candidate once all other tasks have ended,
+// and the loops of lower priorities have left.
 func (w *Worker) couldTake(t *Task, loop Loop) bool {
 	kept := keptFrom(t.priority, loop)
-	if !w.hasKept(kept) || w.hasShareOf(loop) {
-		return true
+	o := occupancy{}.withAll(w, kept)
+	if member, common := w.crowd(t.priority); member != nil && loop == 0 {
+		o = o.plus(member.Each, common)
 	}
-	return occupancy{}.withAll(w, kept).roomOn(w, t.requirement().Amounts) > 0
+	return o.slots == 0 || w.hasShareOf(loop) || o.roomOn(w, t.requirement().Amounts) > 0
 }
 
 func (w *Worker) hasShareOf(loop Loop) bool {
 	k := w.in.tenancy.find(w.ID, loop)
-	return k != nil && k.Share > 0
+	return k != nil && k.Share > 0 && !k.Crowded
 }
 
 // IsShutOut reports whether the kept slots leave no room for a candidate on any worker that could run it.

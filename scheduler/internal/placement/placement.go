@@ -62,7 +62,7 @@ func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
 		requirements: map[RequirementKey]*requirement{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
 	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil, Pool{})}, nil)
-	p.tenancy = tenancy{byWorker: map[string][]*tenant{}, used: map[Loop]int{}}
+	p.tenancy = tenancy{byWorker: map[string][]*tenant{}, used: map[Loop]int{}, shares: map[Loop]int{}}
 	p.claimants, p.claims = &Queue{}, map[*Task]*bucket{}
 	p.claimants.limiter.queue = p.claimants
 	return p
@@ -150,6 +150,8 @@ type Preference struct {
 
 	Loop  Loop // whose kept slots the task can use
 	Bound bool // the caller gives the task to its holder, even if another loop keeps its slots
+	// Instant means that a bound task runs no code, so that it delays no other work.
+	Instant bool
 }
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
@@ -160,12 +162,16 @@ func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 	case p.tenancy.keeps == 0, !t.Pool().IsOrdinary():
 	case !prefer.Bound:
 		return p.takeBesideKeeps(t, prefer)
-	case prefer.Holder != nil && prefer.Holder.owesNextSlot(t, prefer.Loop):
+	case prefer.Holder != nil && prefer.Holder.putsOff(t, prefer):
 		p.Skip(t)
 		return nil
 	}
 	if sub := t.bucket.subqueue; sub.requirement != nil {
 		w = p.chooseFor(sub, prefer)
+		if w == nil && prefer.Bound && p.tenancy.holdsAnchors { // a reservation could block the anchor of another loop
+			p.Skip(t)
+			return nil
+		}
 		if w == nil {
 			p.reserve(t, p.toReserve(sub))
 			return nil

@@ -44,6 +44,8 @@ type Capacity struct {
 	Ahead int    // attempts that it gets in advance for each slot
 	Drain bool   // it gets no new tasks
 	Away  bool   // it has Drain only because it is silent, and is expected back
+
+	Divides bool // it follows the Allowance of each attempt, see keep_anchor.go
 }
 
 // Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in advance.
@@ -77,6 +79,14 @@ func (w *Worker) accepts() bool { return !w.capacity.Drain && !w.Exclusive }
 // hasCapacity reports whether one more slot of the worker can be booked for a task without a requirement, perhaps in
 // advance. Any such tasks fit into the offer together. Beside a requirement they may not, so nothing is booked in advance then.
 func (w *Worker) hasCapacity() bool {
+	if w.hasPlainCapacity() {
+		return true
+	}
+	return w.requirements == 0 && w.reserved == nil && w.accepts() && w.hasDividedCapacity()
+}
+
+// hasPlainCapacity is hasCapacity for a task that would wait on the worker behind all others.
+func (w *Worker) hasPlainCapacity() bool {
 	if w.requirements > 0 || w.reserved != nil {
 		return w.canStart(nothing, 0)
 	}

@@ -65,6 +65,9 @@ type Attempt struct {
 
 	execution    Execution // nil before the start
 	pool         *Pool     // nil before the start, and unless it is Pooled
+	lane         *lane     // nil before the start, and if it is Pooled
+	isGuest      bool      // see lanes.go
+	guestLine    string    // its key in lanes.guestLines
 	report       Report
 	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
 	position     uint64     // position among all arrivals and reports

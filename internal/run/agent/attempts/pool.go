@@ -41,15 +41,18 @@ func (t *Tracker) poolOf(a *Attempt) *Pool {
 // queueFor returns the queue in which an attempt waits for its slot.
 func (t *Tracker) queueFor(a *Attempt) *slotQueue {
 	if !a.Pooled {
-		return &t.queue
+		return &t.lanes.laneOf(a).queue
 	}
 	p := t.poolOf(a)
 	p.slots = int(a.Assign.Slots)
 	return &p.queue
 }
 
-// leaveSlot frees the slot that a running attempt has in its pool.
-func (a *Attempt) leaveSlot() {
+// leaveSlot frees the slot that a running attempt has in its pool or lane.
+func (t *Tracker) leaveSlot(a *Attempt) {
+	if a.lane != nil {
+		t.lanes.count(a, -1)
+	}
 	if a.pool != nil {
 		a.pool.running--
 	}
@@ -60,11 +63,11 @@ func (t *Tracker) waitingBeside(a *Attempt) int {
 	if a.pool != nil {
 		return a.pool.queue.len()
 	}
-	return t.queue.len()
+	return t.lanes.laneOf(a).queue.len()
 }
 
 // NextIn is Next for the slots of a pool.
 func (t *Tracker) NextIn(p *Pool) *Attempt { return t.next(&p.queue) }
 
 // ReturnWaitingIn is ReturnWaiting for the slots of a pool.
-func (t *Tracker) ReturnWaitingIn(p *Pool, before time.Time) { t.returnLate(&p.queue, before) }
+func (t *Tracker) ReturnWaitingIn(p *Pool, before time.Time) { t.returnLate(&p.queue, before, 0) }

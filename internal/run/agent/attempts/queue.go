@@ -42,6 +42,19 @@ func (q *slotQueue) pop() (candidate, bool) {
 
 func (q *slotQueue) len() int { return len(q.candidates) - q.head }
 
+// first returns the first waiting attempt of the candidates, or nil.
+func (q *slotQueue) first() *Attempt {
+	for _, c := range q.candidates[q.head:] {
+		switch ns := c.namespace; {
+		case ns == nil && c.attempt.State == Waiting:
+			return c.attempt
+		case ns != nil && ns.waitsIn == q && ns.canStart():
+			return ns.queue[0]
+		}
+	}
+	return nil
+}
+
 func (q *slotQueue) filter(keep func(candidate) bool) {
 	kept := q.candidates[:0]
 	for _, c := range q.candidates[q.head:] {
@@ -63,10 +76,6 @@ func (t *Tracker) enqueue(ns *CachedNamespace) {
 		q.push(candidate{namespace: ns}, false)
 	}
 }
-
-// Next removes the next attempt from the queue for ordinary slots. It returns nil if no attempt can start.
-// The caller must then call Start or Requeue.
-func (t *Tracker) Next() *Attempt { return t.next(&t.queue) }
 
 func (t *Tracker) next(q *slotQueue) *Attempt {
 	for {
@@ -97,7 +106,7 @@ func (t *Tracker) Requeue(a *Attempt) {
 		ns.waitsIn.push(candidate{namespace: ns}, true)
 		return
 	}
-	t.queue.push(candidate{attempt: a}, true)
+	t.queueFor(a).push(candidate{attempt: a}, true)
 }
 
 // Start records that an attempt from Next has started.
@@ -106,6 +115,8 @@ func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 	if a.Pooled {
 		a.pool = t.poolOf(a)
 		a.pool.running++
+	} else {
+		t.lanes.start(a)
 	}
 	if ns := a.Namespace; ns != nil {
 		ns.queue[0] = nil // an idle namespace would keep its last attempt in memory
@@ -123,7 +134,7 @@ func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 // Unstart lets an attempt wait again, because its execution did not begin.
 func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 	a.State, a.FurtherBegun = Waiting, 0
-	a.leaveSlot()
+	t.leaveSlot(a)
 	if ns := a.Namespace; ns != nil {
 		ns.running = nil
 		ns.insert(a)
@@ -139,7 +150,7 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 // that its move would take. A draft cannot move, so it waits for any time, also during a drain.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
-	t.returnLate(&t.queue, before)
+	t.returnLateInLanes(before)
 	if !t.Draining {
 		return
 	}
@@ -155,12 +166,20 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 	}
 }
 
-// returnLate is the part of ReturnWaiting for the candidates of one queue.
-func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
+// returnLate is the part of ReturnWaiting for the candidates of one queue. The given number of them
+// also wait for laneWait.
+func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
+	nextWait := func() time.Duration {
+		owed--
+		if owed < 0 {
+			return 0
+		}
+		return laneWait
+	}
 	q.filter(func(c candidate) bool {
 		if a := c.attempt; a != nil {
-			if a.State == Waiting && late(a.queuedAt) {
+			if a.State == Waiting && late(a.queuedAt.Add(nextWait())) {
 				t.Return(a)
 			}
 			return a.State == Waiting
@@ -171,7 +190,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 		}
 		var stay time.Duration
 		if !t.Draining {
-			stay = ns.moveTime() + ns.openingTime()
+			stay = ns.moveTime() + ns.openingTime() + nextWait()
 		}
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true

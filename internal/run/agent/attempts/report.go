@@ -15,7 +15,7 @@ const minBacklog = 2
 // has its new content at once, and the next attempt does not wait for the leader.
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
-	a.leaveSlot()
+	t.leaveSlot(a)
 	if r.Complete != nil && a.isUndraftable(r.Ending) {
 		r.Undraftable = true
 	}

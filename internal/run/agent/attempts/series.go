@@ -65,7 +65,7 @@ func (t *Tracker) passOn(a *Attempt) {
 	}
 	next.receiveShared(&api.Shared{Own: next.Assign.Shared.Own, Namespaces: namespaces})
 	next.queuedAt = t.now
-	t.queue.push(candidate{attempt: next}, false)
+	t.queueFor(next).push(candidate{attempt: next}, false)
 }
 
 // afterWrites returns namespaces as they are after some writes, and the size of their items in bytes. It changes

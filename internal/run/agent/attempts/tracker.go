@@ -43,8 +43,8 @@ type Tracker struct {
 	now         time.Time // time of the current step
 	attempts    map[Key]*Attempt
 	nameBytes   int
-	position    uint64    // position of the last arrival or report
-	queue       slotQueue // for the ordinary slots
+	position    uint64 // position of the last arrival or report
+	lanes       lanes  // for the ordinary slots
 	pools       []*Pool
 	held        int  // reports since the last one that could not wait
 	hasNewWork  bool // an attempt has arrived since then
@@ -193,6 +193,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 		a.Work = nil // the attempt will fail when its turn comes
 	}
 	a.Pooled = in.Slots > 0 && in.Namespace != ""
+	t.lanes.arrive(a)
 	if in.Namespace != "" && !t.placeInNamespace(a) {
 		t.Return(a)
 		t.out.Forgot(in.Namespace)
@@ -215,7 +216,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	case in.Shared.GetFollows() != nil:
 		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
 	case a.Namespace == nil:
-		t.queue.push(candidate{attempt: a}, false)
+		t.queueFor(a).push(candidate{attempt: a}, false)
 	case a.reports != 0:
 		t.awaitCalls(a)
 		t.enqueue(a.Namespace)
@@ -355,5 +356,6 @@ func (t *Tracker) remove(a *Attempt) {
 	if t.attempts[a.Key] == a {
 		delete(t.attempts, a.Key)
 		t.nameBytes -= a.nameBytes()
+		t.lanes.leave(a)
 	}
 }

@@ -1,0 +1,186 @@
+package attempts
+
+import (
+	"slices"
+	"time"
+)
+
+// A worker gets more attempts than it has slots: short tasks in advance, all tasks of a stretch, and the
+// calls of sprints, which the leader does not even know. In one queue, the longest attempts would end up
+// in all slots. So the attempts for the ordinary slots wait in lanes, and the next slot goes to the lane
+// with the fewest running attempts:
+//
+//	guests    tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
+//	stretch   one lane for the tasks and calls of each stretch
+//	ordinary  all other attempts
+//
+// A guest holds its slot against stretches until the leader has answered its report, because the next
+// guest arrives with that answer. Suppose that a sprint has calls of a second, and a map has inputs of 50
+// milliseconds. A call would otherwise take the slot after each input.
+
+// laneWait is the extra time for which an attempt waits for a slot that a stretch has borrowed. If the worker
+// returned the attempt, the stretch could take the slot again before the attempt is back.
+const laneWait = 5 * time.Second
+
+// lane is a queue for the ordinary slots.
+type lane struct {
+	queue   slotQueue
+	stretch uint64
+	running int // including the discarded attempts that have not ended
+}
+
+// lanes has the queues for the ordinary slots.
+type lanes struct {
+	ordinary, guests lane
+	stretches        []*lane // the one that has started an attempt last is at the end
+
+	inStretches  int            // running attempts of these lanes
+	outsideSteps int            // running attempts of the ordinary lane that have come before the loops
+	guestSlots   int            // according to the last guest
+	guestLines   map[string]int // guests in any phase, by their namespaces; "" has the private ones
+}
+
+// laneOf returns the lane of an attempt that is not Pooled, and creates it if necessary.
+func (l *lanes) laneOf(a *Attempt) *lane {
+	switch {
+	case a.isGuest:
+		return &l.guests
+	case !a.InStretch():
+		return &l.ordinary
+	}
+	for _, s := range l.stretches {
+		if s.stretch == a.stretch {
+			return s
+		}
+	}
+	s := &lane{stretch: a.stretch}
+	l.stretches = slices.Insert(l.stretches, 0, s)
+	return s
+}
+
+// arrive follows the assignment of an attempt.
+func (l *lanes) arrive(a *Attempt) {
+	a.isGuest = a.Assign.GuestSlots > 0 && !a.Pooled && !a.InStretch()
+	if !a.isGuest {
+		return
+	}
+	if l.guestLines == nil {
+		l.guestLines = map[string]int{}
+	}
+	l.guestSlots, a.guestLine = int(a.Assign.GuestSlots), a.Assign.Namespace
+	l.guestLines[a.guestLine]++
+}
+
+// leave is the opposite of arrive.
+func (l *lanes) leave(a *Attempt) {
+	if !a.isGuest {
+		return
+	}
+	l.guestLines[a.guestLine]--
+	if l.guestLines[a.guestLine] == 0 {
+		delete(l.guestLines, a.guestLine)
+	}
+}
+
+// count adds an attempt to the running ones of its lane, or removes it if by is -1.
+func (l *lanes) count(a *Attempt, by int) {
+	a.lane.running += by
+	switch {
+	case a.InStretch():
+		l.inStretches += by
+	case !a.isGuest && !a.inStep:
+		l.outsideSteps += by
+	}
+}
+
+// start gives an attempt that is not Pooled its slot.
+func (l *lanes) start(a *Attempt) {
+	a.lane = l.laneOf(a)
+	l.count(a, 1)
+	if last := len(l.stretches) - 1; a.InStretch() && l.stretches[last] != a.lane {
+		i := slices.Index(l.stretches, a.lane)
+		l.stretches = append(slices.Delete(l.stretches, i, i+1), a.lane)
+	}
+}
+
+// slotsOfStretches returns the number of attempts that all stretches together may run.
+func (l *lanes) slotsOfStretches(slots int) int {
+	present := len(l.guestLines) + max(l.guestLines[""]-1, 0)
+	held := max(l.guests.running, min(present, l.guestSlots-l.outsideSteps))
+	return max(slots-held-l.ordinary.running, 1)
+}
+
+// roomFor returns the number of attempts like the given one that may start outside stretches, once these
+// have given back the slots that they have borrowed.
+func (l *lanes) roomFor(a *Attempt, slots int) int {
+	room := slots - int(a.Assign.StretchSlots) - l.ordinary.running - l.guests.running
+	if a.isGuest {
+		return min(room, int(a.Assign.GuestSlots)-l.guests.running-l.outsideSteps)
+	}
+	return room
+}
+
+// mayStart reports whether an attempt outside stretches leaves the slots that loops keep.
+func (l *lanes) mayStart(a *Attempt, slots int) bool {
+	hasLimit := a.isGuest || a.Assign.StretchSlots > 0
+	return !hasLimit || l.roomFor(a, slots) > 0
+}
+
+// choose returns the lane whose turn it is, or nil. It leaves out the given lanes.
+func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
+	consider := func(c *lane) {
+		isBetter := best == nil || c.running < best.running
+		if c.queue.len() > 0 && isBetter && !slices.Contains(blocked, c) {
+			best = c
+		}
+	}
+	consider(&l.guests)
+	consider(&l.ordinary)
+	if len(l.guestLines) == 0 || l.inStretches < l.slotsOfStretches(slots) {
+		for _, s := range l.stretches {
+			consider(s)
+		}
+	}
+	return best
+}
+
+// Next removes the next attempt from the queues for ordinary slots. It returns nil if no attempt can start.
+// The caller must then call Start or Requeue.
+func (t *Tracker) Next() *Attempt {
+	blocked := make([]*lane, 0, 2)
+	for {
+		c := t.lanes.choose(t.slots, blocked)
+		if c == nil {
+			return nil
+		}
+		switch a := t.next(&c.queue); {
+		case a == nil:
+		case a.InStretch(), t.lanes.mayStart(a, t.slots):
+			return a
+		default:
+			t.Requeue(a)
+			blocked = append(blocked, c)
+		}
+	}
+}
+
+// returnLateInLanes is the part of ReturnWaiting for the lanes. It also drops the lanes of idle stretches.
+func (t *Tracker) returnLateInLanes(before time.Time) {
+	l := &t.lanes
+	for _, c := range []*lane{&l.guests, &l.ordinary} {
+		t.returnLate(&c.queue, before, t.owedTo(c))
+	}
+	for _, s := range slices.Clone(l.stretches) {
+		t.returnLate(&s.queue, before, 0)
+	}
+	l.stretches = slices.DeleteFunc(l.stretches, func(s *lane) bool { return s.running == 0 && s.queue.len() == 0 })
+}
+
+// owedTo returns the number of a lane's candidates that only wait for the slots that stretches have borrowed.
+func (t *Tracker) owedTo(c *lane) int {
+	a := c.queue.first()
+	if a == nil || t.Draining || a.Assign.StretchSlots == 0 {
+		return 0
+	}
+	return min(t.lanes.roomFor(a, t.slots), t.lanes.inStretches)
+}
