@@ -357,7 +357,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212, 0}
+	return file_farm_proto_rawDescGZIP(), []int{214, 0}
 }
 
 type Calls struct {
@@ -14757,12 +14757,13 @@ type Hello struct {
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
-	Echo      bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
-	Level     uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`                          // highest feature level that a worker machine supports; 0 for other workers
-	Paced     bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`                          // always set, because a leader of release 0.11 sends Instruction.pace only then
-	ReadSlots uint32     `protobuf:"varint,165,opt,name=read_slots,json=readSlots,proto3" json:"read_slots,omitempty"` // reads that it runs at the same time, beside its slots; 0: it takes none
-	Offers    *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`                         // what the worker has; nil if it does not say
-	Lifetime  int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                    // time from now until the worker ends; 0: no limit
+	Echo         bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Level        uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`                                   // highest feature level that a worker machine supports; 0 for other workers
+	Paced        bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`                                   // always set, because a leader of release 0.11 sends Instruction.pace only then
+	ReadSlots    uint32     `protobuf:"varint,165,opt,name=read_slots,json=readSlots,proto3" json:"read_slots,omitempty"`          // reads that it runs at the same time, beside its slots; 0: it takes none
+	Offers       *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`                                  // what the worker has; nil if it does not say
+	Lifetime     int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                             // time from now until the worker ends; 0: no limit
+	DrainTimeout int64      `protobuf:"varint,120,opt,name=drain_timeout,json=drainTimeout,proto3" json:"drain_timeout,omitempty"` // time that attempts and the stores of loops have when the worker stops; 0 if it does not say
 	// The ends of this connection as the worker sees them, or empty. They reveal a tunnel or proxy to the leader.
 	LocalAddress  string `protobuf:"bytes,610,opt,name=local_address,json=localAddress,proto3" json:"local_address,omitempty"`
 	RemoteAddress string `protobuf:"bytes,611,opt,name=remote_address,json=remoteAddress,proto3" json:"remote_address,omitempty"`
@@ -14895,6 +14896,13 @@ func (x *Hello) GetOffers() *Resources {
 func (x *Hello) GetLifetime() int64 {
 	if x != nil {
 		return x.Lifetime
+	}
+	return 0
+}
+
+func (x *Hello) GetDrainTimeout() int64 {
+	if x != nil {
+		return x.DrainTimeout
 	}
 	return 0
 }
@@ -18435,6 +18443,94 @@ func (*HandOverRequest) Descriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
+type StoreLoopsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreLoopsRequest) Reset() {
+	*x = StoreLoopsRequest{}
+	mi := &file_farm_proto_msgTypes[190]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreLoopsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreLoopsRequest) ProtoMessage() {}
+
+func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[190]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
+func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{190}
+}
+
+type StoreLoopsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Error         *Error                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
+	Awaited       string                 `protobuf:"bytes,2,opt,name=awaited,proto3" json:"awaited,omitempty"` // a loop that has yet to store, or empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreLoopsReply) Reset() {
+	*x = StoreLoopsReply{}
+	mi := &file_farm_proto_msgTypes[191]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreLoopsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreLoopsReply) ProtoMessage() {}
+
+func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[191]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
+func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{191}
+}
+
+func (x *StoreLoopsReply) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *StoreLoopsReply) GetAwaited() string {
+	if x != nil {
+		return x.Awaited
+	}
+	return ""
+}
+
 type RemoveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -18444,7 +18540,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18456,7 +18552,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18469,7 +18565,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18490,7 +18586,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18502,7 +18598,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18515,7 +18611,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18547,7 +18643,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18559,7 +18655,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18572,7 +18668,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 type TrustReply struct {
@@ -18584,7 +18680,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18596,7 +18692,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18609,7 +18705,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -18633,7 +18729,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18645,7 +18741,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18658,7 +18754,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *Security) GetMode() string {
@@ -18711,7 +18807,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18723,7 +18819,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18736,7 +18832,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *Token) GetId() string {
@@ -18842,7 +18938,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18854,7 +18950,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18867,7 +18963,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18901,7 +18997,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18913,7 +19009,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18926,7 +19022,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18945,7 +19041,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18957,7 +19053,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18970,7 +19066,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18989,7 +19085,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19001,7 +19097,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19014,7 +19110,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19035,7 +19131,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19047,7 +19143,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19060,7 +19156,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19087,7 +19183,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19099,7 +19195,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19112,7 +19208,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19132,7 +19228,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19144,7 +19240,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19157,7 +19253,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19176,7 +19272,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19188,7 +19284,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19201,7 +19297,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19225,7 +19321,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19237,7 +19333,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19250,7 +19346,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19305,7 +19401,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19317,7 +19413,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19330,7 +19426,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -19349,7 +19445,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19361,7 +19457,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19374,7 +19470,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19387,7 +19483,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19399,7 +19495,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19412,7 +19508,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19434,7 +19530,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19446,7 +19542,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19459,7 +19555,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19492,7 +19588,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19504,7 +19600,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19517,7 +19613,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19530,7 +19626,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19542,7 +19638,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19555,7 +19651,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19583,7 +19679,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19595,7 +19691,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19608,7 +19704,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *OpenStep) GetId() string {
@@ -19680,7 +19776,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19692,7 +19788,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19705,7 +19801,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -19747,7 +19843,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19759,7 +19855,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19772,7 +19868,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *GetStep) GetId() string {
@@ -19812,7 +19908,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19824,7 +19920,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19837,7 +19933,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -19911,7 +20007,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19923,7 +20019,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19936,7 +20032,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20048,7 +20144,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20060,7 +20156,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20073,7 +20169,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20117,7 +20213,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20129,7 +20225,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20142,7 +20238,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20183,7 +20279,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20195,7 +20291,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20208,7 +20304,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20280,7 +20376,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20292,7 +20388,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20305,7 +20401,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *Step) GetId() string {
@@ -20656,7 +20752,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20668,7 +20764,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20681,7 +20777,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -22030,7 +22126,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"call_bytes\x18\x03 \x01(\x03R\tcallBytes\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xff\x03\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xa4\x04\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -22047,7 +22143,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"read_slots\x18\xa5\x01 \x01(\rR\treadSlots\x12+\n" +
 	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12\x1b\n" +
-	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\x12$\n" +
+	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\x12#\n" +
+	"\rdrain_timeout\x18x \x01(\x03R\fdrainTimeout\x12$\n" +
 	"\rlocal_address\x18\xe2\x04 \x01(\tR\flocalAddress\x12&\n" +
 	"\x0eremote_address\x18\xe3\x04 \x01(\tR\rremoteAddress\x12\x13\n" +
 	"\x04host\x18\xbf\t \x01(\x06R\x04host\"\xae\x01\n" +
@@ -22360,7 +22457,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x05level\x18\x04 \x01(\x04R\x05level\x12&\n" +
 	"\x04last\x18< \x01(\v2\x12.farm.v1.NodeStartR\x04last\x12(\n" +
 	"\x05start\x18= \x01(\v2\x12.farm.v1.NodeStartR\x05start\"\x11\n" +
-	"\x0fHandOverRequest\"\x1f\n" +
+	"\x0fHandOverRequest\"\x13\n" +
+	"\x11StoreLoopsRequest\"Q\n" +
+	"\x0fStoreLoopsReply\x12$\n" +
+	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x18\n" +
+	"\aawaited\x18\x02 \x01(\tR\aawaited\"\x1f\n" +
 	"\rRemoveRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"e\n" +
 	"\tJoinReply\x12$\n" +
@@ -22638,12 +22739,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Store\x12\x14.farm.v1.StoreCopies\x1a\x15.farm.v1.CopiesStored\x12/\n" +
 	"\x05Fetch\x12\x11.farm.v1.GetParts\x1a\x13.farm.v1.PartsFound\x123\n" +
 	"\x05Fence\x12\x15.farm.v1.FenceRequest\x1a\x13.farm.v1.FenceReply\x120\n" +
-	"\x04Tidy\x12\x14.farm.v1.TidyRequest\x1a\x12.farm.v1.TidyReply2\x92\x02\n" +
+	"\x04Tidy\x12\x14.farm.v1.TidyRequest\x1a\x12.farm.v1.TidyReply2\xd6\x02\n" +
 	"\x05Peers\x12/\n" +
 	"\x04Info\x12\x14.farm.v1.InfoRequest\x1a\x11.farm.v1.NodeInfo\x120\n" +
 	"\x04Join\x12\x14.farm.v1.JoinRequest\x1a\x12.farm.v1.JoinReply\x124\n" +
 	"\x06Remove\x12\x16.farm.v1.RemoveRequest\x1a\x12.farm.v1.JoinReply\x128\n" +
-	"\bHandOver\x12\x18.farm.v1.HandOverRequest\x1a\x12.farm.v1.JoinReply\x126\n" +
+	"\bHandOver\x12\x18.farm.v1.HandOverRequest\x1a\x12.farm.v1.JoinReply\x12B\n" +
+	"\n" +
+	"StoreLoops\x12\x1a.farm.v1.StoreLoopsRequest\x1a\x18.farm.v1.StoreLoopsReply\x126\n" +
 	"\bGetTrust\x12\x15.farm.v1.TrustRequest\x1a\x13.farm.v1.TrustReplyB\n" +
 	"Z\bfarm/apib\x06proto3"
 
@@ -22660,7 +22763,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 232)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 234)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -22857,48 +22960,50 @@ var file_farm_proto_goTypes = []any{
 	(*InfoRequest)(nil),       // 192: farm.v1.InfoRequest
 	(*JoinRequest)(nil),       // 193: farm.v1.JoinRequest
 	(*HandOverRequest)(nil),   // 194: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 195: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 196: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 197: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 198: farm.v1.TrustReply
-	(*Security)(nil),          // 199: farm.v1.Security
-	(*Token)(nil),             // 200: farm.v1.Token
-	(*CreateToken)(nil),       // 201: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 202: farm.v1.ListTokens
-	(*TokenList)(nil),         // 203: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 204: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 205: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 206: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 207: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 208: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 209: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 210: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 211: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 212: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 213: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 214: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 215: farm.v1.BackupData
-	(*OpenStep)(nil),          // 216: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 217: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 218: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 219: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 220: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 221: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 222: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 223: farm.v1.ListLoops
-	(*Step)(nil),              // 224: farm.v1.Step
-	(*LoopList)(nil),          // 225: farm.v1.LoopList
-	nil,                       // 226: farm.v1.Work.ArgsEntry
-	nil,                       // 227: farm.v1.Work.FilesEntry
-	nil,                       // 228: farm.v1.Submit.ResourcesEntry
-	nil,                       // 229: farm.v1.JobSpec.FilesEntry
-	nil,                       // 230: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 231: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 232: farm.v1.Overview.TasksEntry
-	nil,                       // 233: farm.v1.TaskWork.FilesEntry
-	nil,                       // 234: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 235: farm.v1.Resources.CountedEntry
-	nil,                       // 236: farm.v1.Step.ObstaclesEntry
+	(*StoreLoopsRequest)(nil), // 195: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 196: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 197: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 198: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 199: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 200: farm.v1.TrustReply
+	(*Security)(nil),          // 201: farm.v1.Security
+	(*Token)(nil),             // 202: farm.v1.Token
+	(*CreateToken)(nil),       // 203: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 204: farm.v1.ListTokens
+	(*TokenList)(nil),         // 205: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 206: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 207: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 208: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 209: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 210: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 211: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 212: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 213: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 214: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 215: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 216: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 217: farm.v1.BackupData
+	(*OpenStep)(nil),          // 218: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 219: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 220: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 221: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 222: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 223: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 224: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 225: farm.v1.ListLoops
+	(*Step)(nil),              // 226: farm.v1.Step
+	(*LoopList)(nil),          // 227: farm.v1.LoopList
+	nil,                       // 228: farm.v1.Work.ArgsEntry
+	nil,                       // 229: farm.v1.Work.FilesEntry
+	nil,                       // 230: farm.v1.Submit.ResourcesEntry
+	nil,                       // 231: farm.v1.JobSpec.FilesEntry
+	nil,                       // 232: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 233: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 234: farm.v1.Overview.TasksEntry
+	nil,                       // 235: farm.v1.TaskWork.FilesEntry
+	nil,                       // 236: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 237: farm.v1.Resources.CountedEntry
+	nil,                       // 238: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -22919,10 +23024,10 @@ var file_farm_proto_depIdxs = []int32{
 	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	216, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	217, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	218, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	223, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	218, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	219, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	220, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	225, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -22964,16 +23069,16 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	201, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	202, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	204, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	206, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	205, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	207, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	210, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	211, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	212, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	213, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	203, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	204, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	206, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	208, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	207, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	209, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	212, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	213, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	214, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	215, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	128, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	129, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
@@ -22986,8 +23091,8 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	224, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	225, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	226, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	227, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
 	189, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
@@ -23006,20 +23111,20 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	139, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	199, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	203, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	208, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	201, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	205, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	210, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	226, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	228, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	227, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	229, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
 	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	228, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	230, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
 	164, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -23042,9 +23147,9 @@ var file_farm_proto_depIdxs = []int32{
 	162, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	229, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	231, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	164, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	230, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	232, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
@@ -23058,7 +23163,7 @@ var file_farm_proto_depIdxs = []int32{
 	77,  // 154: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	13,  // 155: farm.v1.Task.options:type_name -> farm.v1.Submit
 	163, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	231, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	233, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	11,  // 158: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	12,  // 159: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	80,  // 160: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
@@ -23081,7 +23186,7 @@ var file_farm_proto_depIdxs = []int32{
 	76,  // 177: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	76,  // 178: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	91,  // 179: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	232, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	234, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	94,  // 181: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	95,  // 182: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	95,  // 183: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -23094,7 +23199,7 @@ var file_farm_proto_depIdxs = []int32{
 	99,  // 190: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	155, // 191: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	10,  // 192: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	233, // 193: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	235, // 193: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	164, // 194: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	104, // 195: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	105, // 196: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
@@ -23105,7 +23210,7 @@ var file_farm_proto_depIdxs = []int32{
 	162, // 201: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	111, // 202: farm.v1.History.versions:type_name -> farm.v1.Version
 	76,  // 203: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	234, // 204: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	236, // 204: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
 	61,  // 205: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	70,  // 206: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
 	119, // 207: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
@@ -23115,7 +23220,7 @@ var file_farm_proto_depIdxs = []int32{
 	130, // 211: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	139, // 212: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	39,  // 213: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	199, // 214: farm.v1.Status.security:type_name -> farm.v1.Security
+	201, // 214: farm.v1.Status.security:type_name -> farm.v1.Security
 	126, // 215: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	123, // 216: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	124, // 217: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
@@ -23147,7 +23252,7 @@ var file_farm_proto_depIdxs = []int32{
 	159, // 243: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
 	159, // 244: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	154, // 245: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	235, // 246: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	237, // 246: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
 	2,   // 247: farm.v1.Complete.ending:type_name -> farm.v1.Ending
 	162, // 248: farm.v1.Complete.put:type_name -> farm.v1.Item
 	79,  // 249: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
@@ -23208,66 +23313,69 @@ var file_farm_proto_depIdxs = []int32{
 	9,   // 304: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
 	191, // 305: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
 	191, // 306: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 307: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	200, // 308: farm.v1.Security.token:type_name -> farm.v1.Token
-	200, // 309: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	200, // 310: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	209, // 311: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 312: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 313: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	219, // 314: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	221, // 315: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	222, // 316: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	163, // 317: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	221, // 318: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	220, // 319: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	236, // 320: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 321: farm.v1.Step.failed:type_name -> farm.v1.Task
-	224, // 322: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	224, // 323: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 324: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 325: farm.v1.Farm.One:input_type -> farm.v1.Call
-	141, // 326: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	214, // 327: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	145, // 328: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	156, // 329: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	158, // 330: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	166, // 331: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	168, // 332: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	170, // 333: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 334: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	170, // 335: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	134, // 336: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	136, // 337: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	192, // 338: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	193, // 339: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	195, // 340: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	194, // 341: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	197, // 342: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 343: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 344: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	142, // 345: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	215, // 346: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	172, // 347: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	157, // 348: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	158, // 349: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	167, // 350: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	169, // 351: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	171, // 352: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	133, // 353: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	171, // 354: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	135, // 355: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	137, // 356: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	130, // 357: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	196, // 358: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	196, // 359: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	196, // 360: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	198, // 361: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	343, // [343:362] is the sub-list for method output_type
-	324, // [324:343] is the sub-list for method input_type
-	324, // [324:324] is the sub-list for extension type_name
-	324, // [324:324] is the sub-list for extension extendee
-	0,   // [0:324] is the sub-list for field type_name
+	9,   // 307: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	9,   // 308: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	202, // 309: farm.v1.Security.token:type_name -> farm.v1.Token
+	202, // 310: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	202, // 311: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	211, // 312: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 313: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 314: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	221, // 315: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	223, // 316: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	224, // 317: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	163, // 318: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	223, // 319: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	222, // 320: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	238, // 321: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 322: farm.v1.Step.failed:type_name -> farm.v1.Task
+	226, // 323: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	226, // 324: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 325: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 326: farm.v1.Farm.One:input_type -> farm.v1.Call
+	141, // 327: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	216, // 328: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	145, // 329: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	156, // 330: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	158, // 331: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	166, // 332: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	168, // 333: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	170, // 334: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 335: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	170, // 336: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	134, // 337: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	136, // 338: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	192, // 339: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	193, // 340: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	197, // 341: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	194, // 342: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	195, // 343: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	199, // 344: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 345: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 346: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	142, // 347: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	217, // 348: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	172, // 349: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	157, // 350: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	158, // 351: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	167, // 352: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	169, // 353: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	171, // 354: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	133, // 355: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	171, // 356: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	135, // 357: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	137, // 358: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	130, // 359: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	198, // 360: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	198, // 361: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	198, // 362: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	196, // 363: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	200, // 364: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	345, // [345:365] is the sub-list for method output_type
+	325, // [325:345] is the sub-list for method input_type
+	325, // [325:325] is the sub-list for extension type_name
+	325, // [325:325] is the sub-list for extension extendee
+	0,   // [0:325] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23417,7 +23525,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   232,
+			NumMessages:   234,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -1005,11 +1005,12 @@ var Copies_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Peers_Info_FullMethodName     = "/farm.v1.Peers/Info"
-	Peers_Join_FullMethodName     = "/farm.v1.Peers/Join"
-	Peers_Remove_FullMethodName   = "/farm.v1.Peers/Remove"
-	Peers_HandOver_FullMethodName = "/farm.v1.Peers/HandOver"
-	Peers_GetTrust_FullMethodName = "/farm.v1.Peers/GetTrust"
+	Peers_Info_FullMethodName       = "/farm.v1.Peers/Info"
+	Peers_Join_FullMethodName       = "/farm.v1.Peers/Join"
+	Peers_Remove_FullMethodName     = "/farm.v1.Peers/Remove"
+	Peers_HandOver_FullMethodName   = "/farm.v1.Peers/HandOver"
+	Peers_StoreLoops_FullMethodName = "/farm.v1.Peers/StoreLoops"
+	Peers_GetTrust_FullMethodName   = "/farm.v1.Peers/GetTrust"
 )
 
 // PeersClient is the client API for Peers service.
@@ -1022,6 +1023,8 @@ type PeersClient interface {
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinReply, error)
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*JoinReply, error)
 	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*JoinReply, error)
+	// StoreLoops asks the leader to let all loops store, because the calling node stops. It needs feature level 12.
+	StoreLoops(ctx context.Context, in *StoreLoopsRequest, opts ...grpc.CallOption) (*StoreLoopsReply, error)
 	// GetTrust returns the keys of a secured farm. Only members can call it.
 	GetTrust(ctx context.Context, in *TrustRequest, opts ...grpc.CallOption) (*TrustReply, error)
 }
@@ -1074,6 +1077,16 @@ func (c *peersClient) HandOver(ctx context.Context, in *HandOverRequest, opts ..
 	return out, nil
 }
 
+func (c *peersClient) StoreLoops(ctx context.Context, in *StoreLoopsRequest, opts ...grpc.CallOption) (*StoreLoopsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StoreLoopsReply)
+	err := c.cc.Invoke(ctx, Peers_StoreLoops_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peersClient) GetTrust(ctx context.Context, in *TrustRequest, opts ...grpc.CallOption) (*TrustReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TrustReply)
@@ -1094,6 +1107,8 @@ type PeersServer interface {
 	Join(context.Context, *JoinRequest) (*JoinReply, error)
 	Remove(context.Context, *RemoveRequest) (*JoinReply, error)
 	HandOver(context.Context, *HandOverRequest) (*JoinReply, error)
+	// StoreLoops asks the leader to let all loops store, because the calling node stops. It needs feature level 12.
+	StoreLoops(context.Context, *StoreLoopsRequest) (*StoreLoopsReply, error)
 	// GetTrust returns the keys of a secured farm. Only members can call it.
 	GetTrust(context.Context, *TrustRequest) (*TrustReply, error)
 	mustEmbedUnimplementedPeersServer()
@@ -1117,6 +1132,9 @@ func (UnimplementedPeersServer) Remove(context.Context, *RemoveRequest) (*JoinRe
 }
 func (UnimplementedPeersServer) HandOver(context.Context, *HandOverRequest) (*JoinReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method HandOver not implemented")
+}
+func (UnimplementedPeersServer) StoreLoops(context.Context, *StoreLoopsRequest) (*StoreLoopsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method StoreLoops not implemented")
 }
 func (UnimplementedPeersServer) GetTrust(context.Context, *TrustRequest) (*TrustReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTrust not implemented")
@@ -1214,6 +1232,24 @@ func _Peers_HandOver_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peers_StoreLoops_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StoreLoopsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeersServer).StoreLoops(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peers_StoreLoops_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeersServer).StoreLoops(ctx, req.(*StoreLoopsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peers_GetTrust_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(TrustRequest)
 	if err := dec(in); err != nil {
@@ -1254,6 +1290,10 @@ var Peers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "HandOver",
 			Handler:    _Peers_HandOver_Handler,
+		},
+		{
+			MethodName: "StoreLoops",
+			Handler:    _Peers_StoreLoops_Handler,
 		},
 		{
 			MethodName: "GetTrust",

@@ -117,7 +117,7 @@ var permitted = map[string]string{
 	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver Copies/Tidy set_queue drain_worker stop_worker create_token list_tokens remove_token renew_token read_audit secure
 		hand_over_token require_tokens rotate_authority confirm_backup unpause`,
-	"": "Peers/Join Peers/GetTrust Copies/Store Copies/Fetch Copies/Fence",
+	"": "Peers/Join Peers/StoreLoops Peers/GetTrust Copies/Store Copies/Fetch Copies/Fence",
 }
 
 func isPermitted(t *testing.T, role, request string) bool {

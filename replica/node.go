@@ -38,6 +38,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/watch"
 	"farm/replica/internal/web"
@@ -282,7 +283,7 @@ func (n *Node) Err() error {
 	}
 }
 
-// Stop stops the node in this order: the worker gets no new tasks, another node takes over the
+// Stop stops the node in this order: the worker gets no new tasks, loops store, another node takes over the
 // leadership, all streams end, and the data folder is closed. It returns when the node has
 // stopped. If ctx ends earlier, Stop no longer waits for running attempts and for the new
 // leader. Stop may be called more than once.
@@ -307,6 +308,11 @@ func (n *Node) stop(ctx context.Context) error {
 		n.health.Shutdown()
 	}
 	began := time.Now()
+	storing, release := context.WithTimeout(ctx, store.StorePatience)
+	defer release()
+	if wasServing {
+		n.life.Go(func() { n.holdLoops(release) })
+	}
 	if n.stopWorker != nil {
 		n.stopWorker() // it returns unstarted tasks while a leader can still accept them
 	}
@@ -317,6 +323,7 @@ func (n *Node) stop(ctx context.Context) error {
 		}
 	}
 	if wasServing {
+		<-storing.Done()
 		n.awaitStoresOfPeers(ctx, began)
 	}
 	if n.store != nil && n.store.Leads() {

@@ -5,20 +5,64 @@ import (
 	"time"
 
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 	"farm/worker"
 )
 
-// When all nodes stop together, the loops on their workers need a majority for their last store. So a
-// node whose own worker has ended stays a member until the other stopping nodes have stored too.
+// A store needs a majority of the nodes, and a node that stops cannot know whether the others follow. So
+// it asks all loops for a store, and keeps their rounds ordinary until it has gone.
+//
+// A farm with a node of release 0.11 takes no such request. There, a node whose own worker has ended only
+// stays a member until the workers of the other stopping nodes have stored too.
 
 const (
 	// peerSignalTime is the time within which the stops of several nodes count as one event.
 	peerSignalTime = 500 * time.Millisecond
 	storePoll      = 20 * time.Millisecond
+	// answerTime is the time in which the answer to a report reaches its worker.
+	answerTime = 200 * time.Millisecond
+	// leaderPatience is the time for which the requests can fail before the node assumes that the majority has gone.
+	leaderPatience = 3 * time.Second
 )
 
-// awaitStoresOfPeers waits for those stores, but no longer than the node could have waited for its own
+// holdLoops repeats the request for stores until the node has stopped. It calls release, perhaps several
+// times, when the loops need this node no more.
+func (n *Node) holdLoops(release func()) {
+	defer release()
+	answered := time.Now()
+	for pause := time.Duration(0); background.Sleep(n.life.Ctx, pause); {
+		awaited, err := n.askToStoreLoops()
+		pause = storePoll
+		switch {
+		case err == nil && awaited == "":
+			n.letWorkersHear()
+			release()
+			answered, pause = time.Now(), store.StoreRequestEvery
+		case err == nil:
+			answered = time.Now()
+		case time.Since(answered) >= leaderPatience:
+			release()
+		}
+	}
+}
+
+// letWorkersHear delays the stop until the workers of loops know that their stores are accepted.
+func (n *Node) letWorkersHear() {
+	if len(n.store.StoresBefore(nil).Loops) > 0 {
+		background.Sleep(n.life.Ctx, answerTime)
+	}
+}
+
+// askToStoreLoops returns a loop that has yet to store, or "". A farm without loops gets no request.
+func (n *Node) askToStoreLoops() (awaited string, err error) {
+	if len(n.store.StoresBefore(nil).Loops) == 0 {
+		return "", nil
+	}
+	return n.members.AskToStoreLoops(n.life.Ctx)
+}
+
+// awaitStoresOfPeers waits for the drafts of other nodes, but no longer than the node could have waited for its own
 // worker. The stop has begun at the given time.
 func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
 	for ctx.Err() == nil && time.Since(began) < n.peerPatience() {

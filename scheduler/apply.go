@@ -259,6 +259,8 @@ func (s *State) Step(c Command) Result {
 		r = s.changeStep(c)
 	case *AdvanceSprint:
 		r = s.steps.advanceSprint(c, s.moment())
+	case *StoreLoops:
+		r = s.steps.storeLoops(c, s.moment())
 	case *ReceiveFiles:
 		r = s.steps.receiveFiles(c, s.Level)
 	case *FreeFiles:
@@ -333,7 +335,7 @@ func (s *State) Step(c Command) Result {
 			row.auditCommand(s, c)
 		}
 		row.reviewPlaces(s, c)
-		s.holders.dropStranded(c, s.moment())
+		s.holders.followObstacles(c, s.moment())
 		s.footholds.followCommand(c, s.moment())
 	}
 	s.assignReady()

@@ -114,7 +114,8 @@ const (
 	cmdReceiveFiles     = 220
 	cmdFreeFiles        = 221
 	cmdAdvanceSprint    = 230
-	cmdNewest           = cmdAdvanceSprint
+	cmdStoreLoops       = 235
+	cmdNewest           = cmdStoreLoops
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -753,6 +754,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ReceiveFiles{Loop: r.String(), Journal: r.String(), NextBundle: r.Uint()}
 	case cmdFreeFiles:
 		return &FreeFiles{Bytes: r.Uint()}
+	case cmdStoreLoops:
+		return &StoreLoops{Loops: readStrings(r)}
 	case cmdAdvanceSprint:
 		return readAdvanceSprint(r)
 	case cmdChangeStep:

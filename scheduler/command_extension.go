@@ -12,18 +12,19 @@ import "farm/internal/wire"
 
 // Tags of the extension. All commands share one range, and write their tags in ascending order.
 const (
-	extAwaited     = 1  // Submit.Awaited
-	extUnreported  = 2  // Submit.Unreported
-	extYield       = 9  // Complete.Yield
-	extStep        = 10 // Submit.Step
-	extVote        = 11 // Complete.VotesToStop
-	extDraft       = 12 // Complete.Stretch and Complete.Draft
-	extStoreEvery  = 13 // OpenStep.StoreEvery
-	extShortage    = 16 // Complete.Shortage
-	extNotes       = 20 // Complete.Notes
-	extOversized   = 21 // Complete.Oversized
-	extUndraftable = 22 // Complete.Undraftable
-	extNewest      = extUndraftable
+	extAwaited      = 1  // Submit.Awaited
+	extUnreported   = 2  // Submit.Unreported
+	extYield        = 9  // Complete.Yield
+	extStep         = 10 // Submit.Step
+	extVote         = 11 // Complete.VotesToStop
+	extDraft        = 12 // Complete.Stretch and Complete.Draft
+	extStoreEvery   = 13 // OpenStep.StoreEvery
+	extShortage     = 16 // Complete.Shortage
+	extNotes        = 20 // Complete.Notes
+	extOversized    = 21 // Complete.Oversized
+	extUndraftable  = 22 // Complete.Undraftable
+	extDrainTimeout = 25 // WorkerHost.DrainTimeout
+	extNewest       = extDrainTimeout
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -35,6 +36,8 @@ func setExtension(c Command, tag uint64, value *wire.Reader) bool {
 	case *Complete:
 		return c.setExtension(tag, value)
 	case *OpenStep:
+		return c.setExtension(tag, value)
+	case *WorkerHost:
 		return c.setExtension(tag, value)
 	}
 	return false

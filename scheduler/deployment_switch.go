@@ -3,6 +3,7 @@ package scheduler
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -156,7 +157,7 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 			texts = append(texts, fmt.Sprintf("%s calls %.200s, which the new version lacks or has changed: keep that method and add the new one "+
 				"under another name, or end its calls first; --force lets them fail%s", n.caller, n.method, n.advice))
 		}
-		if text := s.objectionOfOwnCode(&p.next); text != "" {
+		if text := p.next.objectionOfOwnCode(s.lasting(forCallers)); text != "" {
 			texts = append(texts, text)
 		}
 	}
@@ -165,12 +166,12 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 
 // objectionOfOwnCode names a running loop whose next part a version would refuse because of its
 // program, files or grants, or returns "". The tasks of a schedule drop these instead.
-func (s *State) objectionOfOwnCode(next *Deployment) string {
-	for w := range s.lasting(forCallers) {
-		if w.kind != lastingLoop || !w.callsIn(next.Pattern) {
+func (d *Deployment) objectionOfOwnCode(callers iter.Seq[lastingWork]) string {
+	for w := range callers {
+		if w.kind != lastingLoop || !w.callsIn(d.Pattern) {
 			continue
 		}
-		if other := next.differenceTo(w.next.Options); other != "" {
+		if other := d.differenceTo(w.next.Options); other != "" {
 			return fmt.Sprintf("%s brings %s, which the new version would refuse: stop the loop first, and after the switch "+
 				"resume it with only the name of its method; --force lets it fail%s", w.label(), other, w.howToStop())
 		}

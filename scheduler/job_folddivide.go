@@ -83,6 +83,6 @@ func (s *State) divideFold(t *TaskRecord, c *Complete, parts []Part) {
 		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its line
 		s.renew(x)
 		s.touch(x)
-		s.enqueue(x)
+		s.arrive(x)
 	}
 }

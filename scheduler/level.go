@@ -448,6 +448,9 @@ const (
 	// defaultStretches is the level from which a new loop has stretches by default, and from which each loop falls
 	// back to ordinary rounds by itself. See steps_stretch_interval.go, steps_stretch_effects.go and steps_stretch_failure.go.
 	defaultStretches = 12
+	// RequestedStores is the level from which a loop stores before anything else that farm decides could cost its
+	// rounds. See steps_stretch_request.go.
+	RequestedStores = 12
 )
 
 // RaiseLevel raises the feature level.

@@ -92,7 +92,7 @@ func (s *State) waitOfReport(t *TaskRecord, c *Complete, children []*Submit) *me
 	} else {
 		id, mustWait = s.largeBacklogOfReport(t, s.retention.withoutMovedTimers(t, children), namespaces)
 	}
-	if !mustWait {
+	if !mustWait || s.steps.takesDespiteMemory(t, s.memoryOfWork(), s.memory.limit.Bytes, s.Level) {
 		return nil
 	}
 	bytes := namespaces * namespaceMemory

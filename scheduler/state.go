@@ -318,7 +318,7 @@ func emptyState(rec Records) *State {
 		descendants: s.live.descendants, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps = &s.steps
-	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks}
+	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks, full: &s.full}
 	s.footholds = footholds{draftHolders: &s.holders, placement: p, tokens: &s.access.tokens, health: &s.health,
 		deployments: &s.deployments, counters: &s.counters}
 	s.Level = FirstLevel

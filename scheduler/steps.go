@@ -73,6 +73,7 @@ type stepRecord struct {
 	members  []memberFlags // by position
 	stretch  stretches
 	foothold foothold
+	exit     exitPlan
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int

@@ -51,7 +51,8 @@ func TestJoiningWorkersGetMembers(t *testing.T) {
 		s.beginCrowded(x.worker, x.options)
 		s.join("x", asANode)
 		s.join("y", asANode)
-		s.runRoundIn(spreadAfter - 1)
+		s.waitAsShortRounds(spreadAfter - 1)
+		s.runToRound(6)
 		s.wantRounds(Running, 1)
 		s.wait(1)
 		s.runToRound(8)
@@ -87,7 +88,7 @@ func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
 	}, func(_ *testing.T, s *stretchScene, x row) {
 		s.beginCrowded(x.holder, nil)
 		x.event(s)
-		s.wait(spreadAfter)
+		s.waitAsShortRounds(spreadAfter)
 		s.runToRound(8)
 		s.wantRounds(Running, 1)
 	})
@@ -98,7 +99,7 @@ func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
 		s.beginCrowded(asANode, nil)
 		s.join("x", asANode)
 		for _, round := range []uint64{8, 12} {
-			s.wait(spreadAfter)
+			s.waitAsShortRounds(spreadAfter)
 			s.runToRound(round)
 			s.wantRounds(Running, 5)
 		}

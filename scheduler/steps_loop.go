@@ -212,7 +212,9 @@ func (s *State) partOf(x *stepRecord, position int) (*Submit, Result) {
 	c = s.withProgram(c, nil)
 	r = firstRefusal(r, s.submitAllowed(c, nil, nil))
 	c.ID = x.newPartID(position)
-	r = firstRefusal(s.permitsWork(x.by, c), r)
+	if !x.runsNoCode(s.Level) {
+		r = firstRefusal(s.permitsWork(x.by, c), r)
+	}
 	c.Step = x.id
 	c.Options.Keep = cmp.Or(c.Options.Keep, Retention) // on that shelf it displaces no other task
 	if t := s.Task(c.ID); t != nil && !t.isPart() {

@@ -54,7 +54,7 @@ func (d *draftHolders) judgeSprint(x *stepRecord, v *SprintInfo, at moment) {
 		v.Lost = describeLostHolder(name)
 		return
 	}
-	if slices.ContainsFunc(holders, func(w *Worker) bool { return x.endsTooSoon(w, at) }) {
+	if x.stretch.wanted == bySlowRound || slices.ContainsFunc(holders, func(w *Worker) bool { return x.endsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
 }

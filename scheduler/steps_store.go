@@ -379,6 +379,7 @@ const (
 	tagCadence     = 40
 	tagWithheld    = 41
 	tagCatchUp     = 42
+	tagExit        = 50
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -417,6 +418,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if c := &x.stretch.catchUp; *c != (catchUp{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.append(nil))
 	}
+	if x.exit != (exitPlan{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagExit), x.exit.append(nil))
+	}
 	return b
 }
 
@@ -445,6 +449,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.stretch.withheld = readWithheldEffects(value)
 	case tagCatchUp:
 		x.stretch.catchUp = readCatchUp(value)
+	case tagExit:
+		x.exit = readExitPlan(value)
 	default:
 		return wire.ErrCorrupt
 	}

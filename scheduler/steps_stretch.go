@@ -30,6 +30,7 @@ import (
 //	steps_stretch_loss.go      losses
 //	steps_stretch_failure.go   the loop catches up to a task that has failed
 //	steps_stretch_end.go       workers that leave on purpose
+//	steps_stretch_request.go   commands that wait for a store
 //	steps_stretch_stranded.go  rounds that such a worker would await in vain
 //	steps_foothold_layout.go   the holders of the members, and workers that join
 //	steps_stretch_patience.go  workers that are silent
@@ -73,6 +74,9 @@ const (
 	byRepeatedRound storeCause = 22
 	byEarlyWorker   storeCause = 23
 	byOpenWorker    storeCause = 24
+	byRequest       storeCause = 50
+	bySlowRound     storeCause = 51
+	byLimit         storeCause = 52
 )
 
 // Limits of stretches.
@@ -182,6 +186,9 @@ func (s *State) beginStretch(x *stepRecord) {
 
 // obstacleToStretch returns the reason why the next round of a loop must not run on drafts.
 func (s *State) obstacleToStretch(x *stepRecord) storeCause {
+	if cause := s.holders.threatTo(x, &s.access, s.moment()); cause != noCause {
+		return cause
+	}
 	if s.memoryIsFull() {
 		return byFullMemory
 	}
@@ -217,6 +224,7 @@ func (s *State) endDraftedRound(x *stepRecord) {
 	x.wave = max(x.wave, h.sprint.wave) // the next layout asks whether the round has sent messages
 	h.sprint = sprint{}
 	s.holders.measureRound(x, s.moment())
+	s.holders.judgeRound(x, h.pace.elapsed(s.Clock), s.Level)
 	h.pace.stopClock(s.Clock, &h.pace.round)
 	cause := h.wanted
 	if cause == noCause {
@@ -311,11 +319,11 @@ func (x *stepRecord) suitsDraft(t *TaskRecord) bool {
 // take it, the stretch is lost, and the result is false.
 func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 	holder := s.workers.holder(n)
-	takesTask := holder != nil && holder.Suits(&t.placing)
-	if !takesTask && s.holders.isBound(t, s.Level) { // a bound task has a holder
-		takesTask = holder.SuitsDespiteDrain(&t.placing)
+	if s.Level >= RequestedStores && holder != nil && holder.Exclusive { // its suspect must end first
+		s.skip(t)
+		return true
 	}
-	if takesTask && s.mayReceiveInputs(holder.Owner.(*Worker), t) {
+	if s.holders.takesNextTask(t, s.moment()) && s.mayReceiveInputs(holder.Owner.(*Worker), t) {
 		s.assignMore(n)
 		return true
 	}

@@ -16,8 +16,17 @@ import (
 // running attempt (internal/run/agent/drain.go).
 //
 // A drain can be shorter than a round. So a loop also measures its rounds and stores, and stores
-// while they still fit into the lifetime of each holder. Suppose that a round takes ten minutes and a store
-// one. The loop then stores after the first round that ends less than 22 minutes before a holder does.
+// while they still fit into the lifetime of each holder. Suppose that a round takes two seconds and a store
+// a minute. The loop then stores after the first round that ends less than 124 seconds before a holder does.
+//
+// SIGTERM comes without notice, and leaves only the worker's drain timeout. So from the level
+// RequestedStores on, a loop stores after each round that would not fit into that time.
+
+// DefaultDrainTimeout is the time that a stopping node waits for stores, and a worker unless it names another.
+const DefaultDrainTimeout = 10 * second
+
+// drainingVersion is the mark before the rest of the record of a worker with a DrainTimeout.
+const drainingVersion = 120
 
 const (
 	// endMargin is the time before the known end of a worker from which it gets no draft, however short the rounds are.
@@ -28,6 +37,10 @@ const (
 	paceFactor = 2
 	// paceMemory is the number of measurements after which about a third of an outlier remains.
 	paceMemory = 8
+	// roundSpread divides the time of a round to give the time by which the next one is often longer.
+	roundSpread = 8
+	// cheapStore divides the time of a round to give the longest store that may follow each round as a precaution.
+	cheapStore = 4
 )
 
 // loopPace has the durations of a loop's recent rounds and stores. It is zero below the level plannedEnds.
@@ -53,6 +66,9 @@ func (h *stretches) startClock(at moment) {
 		h.pace.since = at.now
 	}
 }
+
+// elapsed returns the time since startClock, or 0.
+func (p *loopPace) elapsed(now int64) int64 { return now - cmp.Or(p.since, now) }
 
 // stopClock adds the time since startClock to some estimates of the pace.
 func (p *loopPace) stopClock(now int64, estimates ...*int64) {
@@ -82,11 +98,35 @@ func (x *stepRecord) endsTooSoon(w *Worker, at moment) bool {
 		needed = endMargin
 	}
 	if at.level >= plannedEnds {
-		p := &x.stretch.pace
 		stated := x.task.Options.Requires.forPlacement().Duration // the store's tasks have it too
-		needed += paceFactor*(p.round+p.store) + stated
+		needed += x.timeToStore() + stated
 	}
 	return w.endsBefore(at.now + needed)
+}
+
+// timeToStore returns a cautious estimate of the time for another round and a store.
+func (x *stepRecord) timeToStore() int64 {
+	return paceFactor * (x.stretch.pace.round + x.stretch.pace.store)
+}
+
+// outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
+// worker or of the nodes could cut the next one off. Within the worker's timeout, only a cheap store follows.
+func (x *stepRecord) outlastsDrain(w *Worker, round int64) bool {
+	timeout := cmp.Or(w.DrainTimeout, DefaultDrainTimeout)
+	isTight := round+round/roundSpread+x.exit.lastStore > min(timeout, DefaultDrainTimeout)
+	isCheap := x.exit.lastStore <= round/cheapStore
+	return round > timeout || (isTight && isCheap)
+}
+
+// judgeRound asks for a store if a drafted round has taken too long for a drain. The next round stays
+// in the log, because the state learns too late of the rounds of a sprint.
+func (d *draftHolders) judgeRound(x *stepRecord, took int64, level uint64) {
+	h := &x.stretch
+	isTooSlow := func(w *Worker) bool { return x.outlastsDrain(w, took) }
+	if level >= RequestedStores && d.hasHolder(x, isTooSlow) {
+		h.want(bySlowRound)
+		h.rest.skip(x.round + 1)
+	}
 }
 
 // mayGetEndingWorker reports whether the first round of a stretch could take a member to a worker that ends too soon.
@@ -107,12 +147,13 @@ func (l *stepStore) roundUntil(t *TaskRecord, now int64) int64 {
 //
 // The placement gives a draining worker nothing, and may have no other worker at all. So the candidates
 // that are bound to such a worker are also listed here, and assignBound serves them first. They still
-// wait for the limits of their queues.
+// wait for the limits of their queues. The same list has the tasks that pass their queue or full disks.
 type draftHolders struct {
 	steps      *stepStore
 	workers    *workerList
 	namespaces *namespaceStore
 	tasks      taskTable
+	full       *string       // see State.Full
 	bound      []*TaskRecord // can have tasks that are no longer bound candidates
 }
 
@@ -124,7 +165,7 @@ func (d *draftHolders) of(name string) *Worker {
 	return nil
 }
 
-// isBound reports whether a task must continue a draft on a worker that takes no new tasks.
+// isBound reports whether a task must continue a draft although the placement would not offer it to the holder.
 func (d *draftHolders) isBound(t *TaskRecord, level uint64) bool {
 	if level < plannedEnds || !d.steps.hasDraft(t) {
 		return false
@@ -133,7 +174,27 @@ func (d *draftHolders) isBound(t *TaskRecord, level uint64) bool {
 	if w != nil && w.Silent() {
 		return w.waitForStretch(d.steps.of(t)) != nil
 	}
-	return w != nil && w.Drain
+	return w != nil && (w.Drain || d.passesFullDisks(level) || d.passesQueue(t, level))
+}
+
+// takesNextTask reports whether the holder of a draft gets the task that continues it. A holder that is
+// set aside for this work gets it too, but only until the next store.
+func (d *draftHolders) takesNextTask(t *TaskRecord, at moment) bool {
+	w := d.of(t.Namespace)
+	switch {
+	case w == nil:
+		return false
+	case w.place.Suits(&t.placing), d.isBound(t, at.level) && w.place.SuitsDespiteDrain(&t.placing):
+		return true
+	case at.level < RequestedStores, w.Silent(), w.Slots == 0:
+		return false
+	}
+	asked := t.Requirements().forPlacement()
+	if !t.placing.Fits(&w.place) || !w.Offer.Covers(asked.Amounts) || w.endsBefore(at.now+asked.Duration) {
+		return false
+	}
+	d.steps.requestStore(d.steps.of(t), at.now)
+	return true
 }
 
 // followCandidate lists a candidate if it is bound.
@@ -173,7 +234,9 @@ func (d *draftHolders) firstTasks() (list []*TaskRecord) {
 // assignBound assigns the bound candidates that can start. It reports whether it has lost a stretch.
 func (s *State) assignBound() (hasLost bool) {
 	for _, t := range s.holders.takeBound(s.Level) {
-		if !s.assignsTasks() || s.mustHold(t) || !s.placement.IsWithinLimits(&t.placing) {
+		farmAllows := s.assignsTasks() || (s.holders.passesFullDisks(s.Level) && !s.pause.on)
+		queueAllows := s.placement.IsWithinLimits(&t.placing) || s.holders.passesQueue(t, s.Level)
+		if !farmAllows || !queueAllows || s.mustHold(t) {
 			s.holders.followCandidate(t, s.Level)
 			continue
 		}
@@ -203,13 +266,13 @@ func (d *draftHolders) draftsOn(x *stepRecord, w *Worker) (count int) {
 
 // UnstoredDrafts returns the number of namespaces that a worker must still store before it can end
 // without a loss. It is 0 at the feature levels at which a drain is a loss anyway. It leaves out the
-// loops in paused queues, because whoever has paused them may resume them only after the drain.
+// rounds that a paused queue holds up, because whoever has paused it may resume it only after the drain.
 func (s *State) UnstoredDrafts(w *Worker) (count int) {
 	if s.Level < plannedEnds {
 		return 0
 	}
 	for _, x := range s.steps.loops {
-		if !s.holders.isPaused(x) {
+		if !s.holders.isHeldByPause(x, s.Level) {
 			count += s.holders.draftsOn(x, w)
 		}
 	}
@@ -217,9 +280,23 @@ func (s *State) UnstoredDrafts(w *Worker) (count int) {
 }
 
 // isPaused reports whether the queue of a loop's parts is paused.
-func (d *draftHolders) isPaused(x *stepRecord) bool {
-	q := d.workers.placement.Queue(cmp.Or(x.task.Options.Queue, DefaultQueue))
+func (d *draftHolders) isPaused(x *stepRecord) bool { return d.isQueuePaused(x.task.Options.queue()) }
+
+func (d *draftHolders) isQueuePaused(name string) bool {
+	q := d.workers.placement.Queue(name)
 	return q != nil && q.IsPaused()
+}
+
+// isHeldByPause reports whether a loop cannot store before somebody resumes its queue.
+func (d *draftHolders) isHeldByPause(x *stepRecord, level uint64) bool {
+	if !d.isPaused(x) || x.runsNoCode(level) {
+		return false
+	}
+	isQueued := func(name string) bool {
+		t := d.namespaces.head(name)
+		return t != nil && t.State == Queued
+	}
+	return level < RequestedStores || slices.ContainsFunc(x.group, isQueued)
 }
 
 // draining returns an incarnation of a worker if it drains, and otherwise nil.
@@ -261,7 +338,7 @@ func (d *draftHolders) followLoss(c *WorkerLost, at moment) {
 func (d *draftHolders) loseToEarlyEnd(x *stepRecord, w *Worker, at moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
-	case d.isPaused(x):
+	case d.isHeldByPause(x, at.level):
 		remedy = "the queue was paused, so stop the loop before such a pause"
 	case w.Node != "":
 		remedy = `a node waits only briefly, so first use "farm node drain"`

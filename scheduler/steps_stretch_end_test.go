@@ -202,24 +202,30 @@ func TestDrainKeepsTheLimitsOfAQueue(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.drain("w")
+		s.join("x", asANode)
 		s.do(&SetQueue{Name: DefaultQueue, Paused: new(true), Concurrency: new(uint32(1))})
-		s.runIn(trio...)
+		s.runToEnd()
 		paused := len(s.heads())
 		s.reload()
 		s.do(&SetQueue{Name: DefaultQueue, Paused: new(false)})
 		if resumed := len(s.heads()); paused != 0 || resumed != 1 {
 			t.Errorf("%d tasks run in the paused queue, and then %d with a limit of 1", paused, resumed)
 		}
-		s.runToEnd()
-		s.wantRounds(Running, 5)
+		s.wantSuccess()
+		s.wantLosses(0, "")
 	})
 }
 
 func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
+		s.runIn("c0", "c1")
 		s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
-		s.runIn(trio...)
+		c := s.reportIn("c2")
+		if s.state.Level >= RequestedStores { // a new message would let the loop store before its wave
+			c.Submits = nil
+		}
+		s.do(c)
 		s.drain("w")
 		if drafts := s.unstoredOn("w"); drafts > 0 {
 			t.Errorf("the drain waits for %d drafts", drafts)
@@ -308,7 +314,7 @@ func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
 // Each row has a stretch of rounds 3 to 5, after a store that has taken some time.
 func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 	for name, x := range map[string]struct{ round, store, stated, needed int64 }{
-		"long rounds":       {round: 10 * minute, store: minute, needed: 22 * minute},
+		"long rounds":       {round: 10 * minute, store: 3 * minute, needed: 26 * minute},
 		"a long store":      {round: second / 1000, store: 5 * minute, needed: 10*minute + second/500},
 		"a stated duration": {stated: minute, needed: minute},
 	} {
@@ -316,6 +322,7 @@ func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
 				loop := stretchedLoop(9, false)
 				loop.StoreEvery = maxStoreEvery
+				s.do(&WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: 60 * minute})
 				if x.stated > 0 {
 					loop.Task.Options = &TaskOptions{Requires: &Requirements{Duration: x.stated}}
 				}
@@ -413,12 +420,16 @@ func TestEndOfAWorkerThatGetsNoMemberDelaysNoStretch(t *testing.T) {
 	}
 }
 
-func TestDrainingWorkerGetsNoTaskWhileTheDisksAreFull(t *testing.T) {
+func TestDrainWhileTheDisksAreFull(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.do(&SetFull{Reason: "the disks are full"})
 		s.runIn(trio...)
+		if s.state.Level >= RequestedStores {
+			s.runToEnd()
+			s.wantRounds(Running, 5)
+		}
 		if list := s.heads(); len(list) > 0 {
 			t.Errorf("task %s runs", list[0].ID)
 		}

@@ -9,8 +9,8 @@ import (
 // such as a cell, a set or a timer, waits outside the line as a latecomer, and the loop's tasks pass it.
 // The stretch then ends with its round, and the rounds are ordinary while a member has such a task.
 //
-// A few tasks enter a line in other ways, for example folds. joinLine then gives up the stretch, so a
-// forgotten way costs time but changes no result.
+// Below the level RequestedStores, a few tasks enter a line in other ways, for example folds. joinLine
+// then gives up the stretch, so a forgotten way costs time but changes no result.
 
 // addMembers lists the group of a loop whose stretch is open.
 func (l *stepStore) addMembers(x *stepRecord) {
@@ -52,6 +52,17 @@ func (l *stepStore) stretchBefore(t *TaskRecord) *stepRecord {
 	return nil
 }
 
+// keepsOut reports whether a task must wait for the store of another loop.
+func (l *stepStore) keepsOut(t *TaskRecord, level uint64) bool {
+	return (t.FoldOf == "" || level >= RequestedStores) && l.stretchBefore(t) != nil
+}
+
+// hasFoldFor reports whether a fold task must follow earlier ones that have waited for a store.
+func (f *latecomers) hasFoldFor(t *TaskRecord) bool {
+	isFold := func(t *TaskRecord) bool { return t.FoldOf != "" }
+	return isFold(t) && slices.ContainsFunc(f.byLine[t.Namespace], isFold)
+}
+
 // makeRoomInMember ends the stretch of a namespace before another task than the loop's joins its line.
 func (s *State) makeRoomInMember(n *NamespaceRecord, t *TaskRecord) {
 	x := s.steps.members[n.Name]
@@ -60,6 +71,7 @@ func (s *State) makeRoomInMember(n *NamespaceRecord, t *TaskRecord) {
 	case x.stretch.phase == committing:
 		s.applyStaged(x, math.MaxUint64)
 		s.steps.changed(x, s.Clock)
+	case s.Level >= RequestedStores && !slices.Contains(t.orderedLines(), n.Name): // it only reads the last store
 	default:
 		s.steps.loseStretch(x, "task "+t.ID+" needed namespace "+n.Name+" at once", s.Clock)
 	}
@@ -85,7 +97,8 @@ func (s *State) conflict(t *TaskRecord, a *Access) string {
 	return s.namespaces.conflict(t, a)
 }
 
-// loseDeployedStretches gives up the stretches with a member that has just got a deployment.
+// loseDeployedStretches gives up the stretches with a member that has just got a deployment. From
+// the level RequestedStores on, the leader has waited for their stores.
 func (l *stepStore) loseDeployedStretches(deploymentOf func(string) *Deployment, now int64) {
 	isDeployed := func(name string) bool { return deploymentOf(name) != nil }
 	for _, x := range l.loops {

@@ -102,12 +102,17 @@ func (s *stretchScene) foldInto(namespace string) {
 	s.end("input", Success)
 }
 
-func TestFoldInAMemberLosesTheStretch(t *testing.T) {
+func TestFoldInAMember(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.runIn("c1") // its line is empty now
 		s.foldInto("c1")
 		s.runToEnd()
+		if s.state.Level >= RequestedStores {
+			s.wantLog("c1", strings.Replace(logAfter(9), "m5", "m5 fold", 1))
+			s.wantLosses(0, "")
+			return
+		}
 		s.wantLog("c1", strings.Replace(logAfter(9), "m1", "m1 fold", 1))
 		s.wantLosses(1, "needed namespace c1 at once")
 	})

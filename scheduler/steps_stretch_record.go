@@ -127,6 +127,8 @@ var storeCauses = map[storeCause]string{
 
 	byDrainingWorker: "its workers are drained or stop",
 	bySpareWorker:    "further workers can take its namespaces",
+	byLimit:          "its queue has limits",
+	bySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
 	byTurn:           "other work has its turn on its workers",
 
 	byEffect:        "its code sets timers, sends requests, chooses IDs, saves checkpoints, or can wait or import namespaces",

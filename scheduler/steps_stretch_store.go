@@ -117,6 +117,7 @@ func (s *State) advanceCommit(x *stepRecord) {
 	if h.pace.since != 0 {
 		h.adaptInterval(s.Clock - h.pace.since)
 	}
+	x.measureStore(s.moment())
 	h.pace.stopClock(s.Clock, &h.pace.store)
 	if hasPaid := x.round > x.done+1; hasPaid && s.Level >= defaultStretches {
 		h.wanted = noCause // so the next round begins a stretch

@@ -161,6 +161,10 @@ func TestRefusedTaskOfAStoreIsALoss(t *testing.T) {
 		s.runIn(trio...)
 		s.do(&RemoveToken{ID: token})
 		s.runToEnd()
+		if s.state.Level >= RequestedStores {
+			s.wantRounds(Succeeded, 9)
+			return
+		}
 		s.wantRounds(Failed, 1)
 		s.wantLosses(1, "token")
 	})

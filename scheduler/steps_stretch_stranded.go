@@ -6,7 +6,20 @@ import "slices"
 // complete round. A round is stranded if one of its tasks has no worker to run on. The placement
 // would notice that only when a further worker joins, so the loop gives such a stretch up by itself.
 
-// dropStranded gives up the stranded stretches for which a worker waits. It follows each accepted command.
+// followObstacles follows each accepted command.
+func (d *draftHolders) followObstacles(command Command, at moment) {
+	switch c := command.(type) {
+	case *SetQueue, *SetFull:
+		d.workers.mayBind = true
+	case *AdvanceSprint:
+		if x := d.steps.open[c.Loop]; x.stretch.isIn(sprinting) {
+			d.judgeRound(x, c.Slowest, at.level)
+		}
+	}
+	d.dropStranded(command, at)
+}
+
+// dropStranded gives up the stranded stretches for which a worker waits.
 func (d *draftHolders) dropStranded(c Command, at moment) {
 	if at.level < plannedEnds || !d.mayStrand(c) {
 		return

@@ -74,7 +74,7 @@ func TestOnlyStoredRoundsLeaveTheGroup(t *testing.T) {
 func (s *stretchScene) wantInterval(length int64) {
 	s.t.Helper()
 	done := s.loop().Done
-	s.wait(length - 1)
+	s.waitAsShortRounds(length - 1)
 	s.runToRound(done + 2)
 	s.wantRounds(Running, done)
 	s.wait(1)

@@ -143,6 +143,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		if x.isLoop() {
 			x.lendOptions(t, s.Level)
 			x.followMessage(t, s.Level)
+			s.holders.storeBeforePausedMessage(x, t, s.Level)
 			x.countSprintedWaves(t, parent)
 			s.latecomers.keepOrderOfSending(t, &s.steps)
 		}

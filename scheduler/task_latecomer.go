@@ -204,11 +204,15 @@ func (l *stepStore) placeOf(t *TaskRecord) uint64 {
 	return t.Order
 }
 
-// arrive queues a task that enters its lines for the first time, or makes it a latecomer. Fold tasks
-// never wait here, because divideFold puts them into their order within the line.
+// arrive queues a task that enters its lines for the first time, or makes it a latecomer. A fold task
+// follows only a store and other fold tasks, because divideFold puts them into their order.
 func (s *State) arrive(t *TaskRecord) {
 	place := s.steps.placeOf(t)
-	if t.FoldOf != "" || !s.mustFollow(t, place) {
+	follows := s.latecomers.hasFoldFor(t)
+	if t.FoldOf == "" {
+		follows = s.mustFollow(t, place)
+	}
+	if !follows {
 		s.enqueue(t)
 		return
 	}

@@ -226,7 +226,7 @@ func (s *State) delay(t *TaskRecord) {
 func (s *State) enqueue(t *TaskRecord) {
 	t.ready = s.Clock
 	switch {
-	case t.FoldOf == "" && s.steps.stretchBefore(t) != nil:
+	case s.steps.keepsOut(t, s.Level):
 		s.waitAsLatecomer(t, t.Order)
 	case t.IsTransaction():
 		s.takePlaces(t)

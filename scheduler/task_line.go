@@ -141,6 +141,11 @@ func (s *State) takePlaces(t *TaskRecord) {
 
 // joinLines adds a queued transaction to each of its lines in which it does not stand yet.
 func (s *State) joinLines(t *TaskRecord) {
+	if s.Level >= RequestedStores && s.steps.keepsOut(t, s.Level) { // it has been stranded, or has stood aside
+		s.leavePlaces(t)
+		s.waitAsLatecomer(t, t.Order)
+		return
+	}
 	had := t.places
 	t.places = nil
 	for _, name := range t.placeNames() {

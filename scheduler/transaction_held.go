@@ -109,7 +109,7 @@ func (s *State) returnToLines(t *TaskRecord) {
 	s.recordAbsent(t)
 	s.joinLines(t)
 	switch {
-	case !t.needsClaim(s.Level) || !t.mayClaim():
+	case t.isLatecomer(), !t.needsClaim(s.Level), !t.mayClaim():
 	case t.isHandler():
 		s.setStanding(t, returned)
 	default: // a cell must not pass older ones

@@ -21,6 +21,8 @@ type Worker struct {
 	Patience int64
 	Offer    Offer
 	Host     uint64 // equal for the workers of one machine; 0 if it is unknown
+	// DrainTimeout is the time that its attempts and stores have after SIGTERM. 0 means DefaultDrainTimeout.
+	DrainTimeout int64
 
 	awaited []AwaitedAttempt // see Silent; can have attempts that have ended
 	order   standingOrder    // as in workerList.orders

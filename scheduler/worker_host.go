@@ -22,17 +22,31 @@ import (
 // hostedVersion is the mark before the rest of the record of a worker with a Host.
 const hostedVersion = 74
 
-// WorkerHost sets the Host of a worker. It needs the level Speculation.
+// WorkerHost sets the Host and the DrainTimeout of a worker. It needs the level Speculation.
 type WorkerHost struct {
 	Worker      string
 	Incarnation uint64
 	Host        uint64
+
+	DrainTimeout int64 // ignored below the level RequestedStores
 }
 
 // AppendTo implements Command.
 func (c *WorkerHost) AppendTo(b []byte) []byte {
-	b = wire.AppendString(append(b, cmdWorkerHost), c.Worker)
+	w := extensionWriter{out: b}
+	if c.DrainTimeout != 0 {
+		w.put(extDrainTimeout, wire.AppendInt(nil, c.DrainTimeout))
+	}
+	b = wire.AppendString(append(w.out, cmdWorkerHost), c.Worker)
 	return wire.AppendUint(wire.AppendUint(b, c.Incarnation), c.Host)
+}
+
+func (c *WorkerHost) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extDrainTimeout {
+		return false
+	}
+	c.DrainTimeout = value.Int()
+	return c.DrainTimeout != 0
 }
 
 // decodeOnHost decodes a host and the WorkerUp to which it belongs.
@@ -55,6 +69,9 @@ func (s *State) setWorkerHost(c *WorkerHost) Result {
 		return noSpeculation()
 	case w == nil || w.Incarnation != c.Incarnation:
 		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+	}
+	if s.Level >= RequestedStores {
+		w.DrainTimeout = c.DrainTimeout
 	}
 	s.health.setHost(w, c.Host)
 	s.workers.touch(w)

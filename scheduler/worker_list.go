@@ -161,6 +161,9 @@ func (w *Worker) append(b []byte) []byte {
 	if w.Host != 0 {
 		b = wire.AppendUint(append(b, hostedVersion), w.Host)
 	}
+	if w.DrainTimeout != 0 {
+		b = wire.AppendInt(append(b, drainingVersion), w.DrainTimeout)
+	}
 	if len(w.Has) > 0 {
 		b = append(b, optionsVersion)
 	} else {
@@ -193,6 +196,10 @@ func (l *workerList) load(b []byte) error {
 	if v == hostedVersion {
 		host, v = r.Uint(), r.Byte()
 	}
+	var drainTimeout int64
+	if v == drainingVersion {
+		drainTimeout, v = r.Int(), r.Byte()
+	}
 	if v != recordVersion && v != optionsVersion {
 		return &VersionError{"worker record", v, optionsVersion}
 	}
@@ -201,7 +208,7 @@ func (l *workerList) load(b []byte) error {
 	if v == optionsVersion {
 		has = readStrings(r)
 	}
-	w.By, w.Host, w.averages = by, host, averages
+	w.By, w.Host, w.DrainTimeout, w.averages = by, host, drainTimeout, averages
 	w.equip(has)
 	w.readPatience(r)
 	if len(r.Rest()) > 0 {

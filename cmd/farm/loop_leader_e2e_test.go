@@ -40,11 +40,14 @@ func TestLeaderHandsOverDuringAStretch(t *testing.T) {
 	}
 	f.want(0, "", "", "node", "drain", awaitProgress())
 	leader := awaitProgress()
+	if done != 1 {
+		t.Errorf("the drain has caused a store of round %d", done)
+	}
 	if err := nodes.Terminate(slices.IndexFunc(nodes.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == leader })); err != nil {
 		t.Fatal(err)
 	}
 	awaitProgress()
-	if done != 1 || losses != 0 {
+	if losses != 0 {
 		t.Errorf("the loop has stored round %d, and has %d losses: %s", done, losses, f.want(0, "", "", "task", "show", "s"))
 	}
 	f.want(0, "", "", "task", "cancel", "s")

@@ -268,7 +268,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
-	x.offer, x.host = newSessionOffer(w, h, now), h.Host
+	x.offer, x.host, x.drainTimeout = newSessionOffer(w, h, now), h.Host, drainTimeoutOf(h)
 	x.repeatBatches(now)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
@@ -325,6 +325,8 @@ type Session struct {
 
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
+
+	drainTimeout int64 // see scheduler.Worker.DrainTimeout
 
 	sprints  *sprintTable // shared with the Roster
 	arriving arrivingAnswer

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -25,6 +26,15 @@ func newSessionOffer(w *scheduler.Worker, h *api.Hello, now time.Time) *sessionO
 		return nil
 	}
 	return &sessionOffer{hello: &api.Hello{Offers: h.Offers, Lifetime: h.Lifetime}, received: now}
+}
+
+// drainTimeoutOf returns scheduler.Worker.DrainTimeout. Most workers need no log entry for it, because
+// they have the default or never hold drafts.
+func drainTimeoutOf(h *api.Hello) int64 {
+	if h.DrainTimeout == scheduler.DefaultDrainTimeout || kinds.Hosted(h.Has) {
+		return 0
+	}
+	return max(h.DrainTimeout, 0)
 }
 
 // stateOffer proposes the offer of a connected worker if the state has another one. It compares them only until

@@ -34,11 +34,19 @@ func (v *review) speculate() {
 	v.out = append(v.out, commands...)
 }
 
-// missingHosts returns the commands that tell the state the hosts of the connected workers.
+// missingHosts returns the commands that tell the state the hosts and drain timeouts of the connected workers.
 func (v *review) missingHosts() (commands []scheduler.Command) {
 	for _, w := range v.s.Workers() {
-		if x := v.sessionOf(w); x != nil && x.host != w.Host {
-			commands = append(commands, &scheduler.WorkerHost{Worker: w.ID, Incarnation: w.Incarnation, Host: x.host})
+		x := v.sessionOf(w)
+		if x == nil {
+			continue
+		}
+		var drainTimeout int64
+		if v.s.Level >= scheduler.RequestedStores {
+			drainTimeout = x.drainTimeout
+		}
+		if x.host != w.Host || drainTimeout != w.DrainTimeout {
+			commands = append(commands, &scheduler.WorkerHost{Worker: w.ID, Incarnation: w.Incarnation, Host: x.host, DrainTimeout: drainTimeout})
 		}
 	}
 	return commands

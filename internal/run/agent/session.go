@@ -29,6 +29,7 @@ func (g session) Connected() *api.Hello {
 	h.ReadSlots = g.readSlots()
 	h.Host = g.cfg.Host
 	h.Lifetime = g.lifetime()
+	h.DrainTimeout = int64(g.cfg.DrainTimeout)
 	return h
 }
 

@@ -41,25 +41,26 @@ const anyRight = ^scheduler.Right(0)
 const readsTask = scheduler.MayRead | scheduler.MayCall
 
 var methodRules = map[string]rule{
-	api.Farm_Do_FullMethodName:        {right: anyRight}, // ruleOf has the rules of calls
-	api.Farm_One_FullMethodName:       {right: anyRight},
-	api.Farm_Watch_FullMethodName:     {right: readsTask},
-	api.Farm_Backup_FullMethodName:    {right: scheduler.MayManage},
-	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Locator_Locate_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Relay_Carry_FullMethodName:    {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Get_FullMethodName:      {right: readsTask | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
-	api.Copies_Store_FullMethodName:   {needsKey: true},
-	api.Copies_Fetch_FullMethodName:   {needsKey: true},
-	api.Copies_Fence_FullMethodName:   {needsKey: true},
-	api.Copies_Tidy_FullMethodName:    {right: scheduler.MayManage},
-	api.Peers_Info_FullMethodName:     {right: scheduler.MayManage},
-	api.Peers_Remove_FullMethodName:   {right: scheduler.MayManage},
-	api.Peers_HandOver_FullMethodName: {right: scheduler.MayManage},
-	api.Peers_Join_FullMethodName:     {needsKey: true},
-	api.Peers_GetTrust_FullMethodName: {needsKey: true},
+	api.Farm_Do_FullMethodName:          {right: anyRight}, // ruleOf has the rules of calls
+	api.Farm_One_FullMethodName:         {right: anyRight},
+	api.Farm_Watch_FullMethodName:       {right: readsTask},
+	api.Farm_Backup_FullMethodName:      {right: scheduler.MayManage},
+	api.Workers_Attach_FullMethodName:   {right: scheduler.MayWork | scheduler.MayCompute},
+	api.Locator_Locate_FullMethodName:   {right: scheduler.MayWork | scheduler.MayCompute},
+	api.Relay_Carry_FullMethodName:      {right: scheduler.MayWork | scheduler.MayCompute},
+	api.Parts_Offer_FullMethodName:      {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
+	api.Parts_Put_FullMethodName:        {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
+	api.Parts_Get_FullMethodName:        {right: readsTask | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
+	api.Copies_Store_FullMethodName:     {needsKey: true},
+	api.Copies_Fetch_FullMethodName:     {needsKey: true},
+	api.Copies_Fence_FullMethodName:     {needsKey: true},
+	api.Copies_Tidy_FullMethodName:      {right: scheduler.MayManage},
+	api.Peers_Info_FullMethodName:       {right: scheduler.MayManage},
+	api.Peers_Remove_FullMethodName:     {right: scheduler.MayManage},
+	api.Peers_HandOver_FullMethodName:   {right: scheduler.MayManage},
+	api.Peers_Join_FullMethodName:       {needsKey: true},
+	api.Peers_StoreLoops_FullMethodName: {needsKey: true},
+	api.Peers_GetTrust_FullMethodName:   {needsKey: true},
 
 	healthpb.Health_Check_FullMethodName: {right: anyRight},
 	healthpb.Health_List_FullMethodName:  {right: anyRight},

@@ -47,6 +47,7 @@ type Service struct {
 	longReads   *budget.Budget[string] // by token
 	largeSets   *budget.Budget[string] // bytes, by token
 	waiters     waiters
+	storeWaits  storeWaits
 	index       *taskindex.Index
 	setQueues   setQueues
 	waitingSets waitingSets

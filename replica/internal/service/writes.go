@@ -83,18 +83,31 @@ func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
 	var cmd scheduler.Command
 	var err error
 	now := n.store.Clock.CalendarTime()
-	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, now) })
+	var concernsLoops bool
+	n.store.FSM.View(func(s *scheduler.State) {
+		cmd, err = o.Command(s, now)
+		isPossible := err == nil && cmd != nil
+		concernsLoops = isPossible && len(s.StoresBefore(cmd).Loops) > 0 && s.Permits(c.By, cmd).Code == scheduler.OK
+	})
 	switch refused, hasCode := errors.AsType[*transfer.RefusedError](err); {
 	case hasCode:
 		c.FailWith(refused.Err)
-		return
 	case err != nil:
 		c.Fail(api.Code_INVALID, "%v", err)
-		return
 	case cmd == nil: // the node is stopping
 		n.router.Forward(c)
-		return
+	case concernsLoops:
+		n.life.Go(func() {
+			if n.awaitStores(c, cmd) {
+				n.proposeOperation(c, o, cmd)
+			}
+		})
+	default:
+		n.proposeOperation(c, o, cmd)
 	}
+}
+
+func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd scheduler.Command) {
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		if err == nil && o.Accepted(r) && n.stillCancels(cmd) {
 			n.life.Go(func() { n.answerOperation(c, o, r, n.finishCancelling(cmd)) })

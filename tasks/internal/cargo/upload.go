@@ -355,7 +355,7 @@ func (c *Carrier) MissingBytes(ctx context.Context, parcels []*Parcel) (bytes in
 // Do makes a call that refers to parcels.
 func (c *Carrier) Do(ctx context.Context, call *api.Call, parcels []*Parcel) (r *api.Reply, err error) {
 	err = c.withParcels(ctx, parcels, func() (err error) {
-		r, err = c.conn.Do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait())
+		r, err = c.conn.Do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait() || call.GetDeploy() != nil) // a deployment waits for the stores of loops
 		return err
 	})
 	return r, err

@@ -1,0 +1,306 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// onRequestedStores is onEachLevel for the levels at which only a crash costs rounds.
+func onRequestedStores(t *testing.T, test func(*testing.T, *stretchScene)) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		if s.state.Level >= RequestedStores {
+			test(t, s)
+		}
+	})
+}
+
+// waitAsShortRounds lets a time pass that stands for many short rounds, and not for a long one.
+func (s *stretchScene) waitAsShortRounds(d int64) {
+	s.wait(d)
+	if x := s.state.steps.open["l"]; x.stretch.pace.since != 0 && s.state.Level >= RequestedStores {
+		x.stretch.pace.since += d
+		s.state.steps.touch(x)
+	}
+}
+
+// storeBefore plays the leader that prepares a command.
+func (s *stretchScene) storeBefore(c Command) {
+	s.t.Helper()
+	need := s.state.StoresBefore(c)
+	if !slices.Equal(need.Loops, []string{"l"}) || need.Awaited != "l" || !need.HasRounds {
+		s.t.Fatalf("the command needs %+v", need)
+	}
+	s.do(&StoreLoops{Loops: need.Loops})
+	s.reload()
+	s.runUntil(func(*StepInfo) bool { return s.state.StoresBefore(c).Awaited == "" })
+}
+
+// newToken secures the farm, and returns a token with a role.
+func (s *stretchScene) newToken(role Role, lifetime int64) string {
+	s.do(secureAtOnce)
+	s.do(&CreateToken{Grant: Grant{Name: "ann", Key: testKey("ann"), Role: role, Namespaces: allNames, Queues: allNames}, Lifetime: lifetime})
+	return TokenID("ann", testKey("ann"))
+}
+
+// replaceWorkerByMachine gives the place of w to a machine with a token.
+func (s *stretchScene) replaceWorkerByMachine(lifetime int64) (token string) {
+	s.leave("w")
+	token = s.newToken(RoleWorker, lifetime)
+	s.incarnation++
+	c := s.worker("w")
+	asMachine(c)
+	s.do(WithToken(token, c))
+	return token
+}
+
+func TestCommandsKeepTheRoundsOfTheirStore(t *testing.T) {
+	begin := func(s *stretchScene) { s.do(stretchedLoop(9, false)) }
+	for name, prepare := range map[string]func(*stretchScene) Command{
+		"a deployment": func(s *stretchScene) Command {
+			s.do(s.loopOfMethods(9))
+			return deployCommand("c1", "v1", 0, strings.Fields("A.Step m1 m2 m3 m4 m5 m6 m7 m8 m9")...)
+		},
+		"a pause": func(s *stretchScene) Command {
+			begin(s)
+			return &SetQueue{Name: DefaultQueue, Paused: new(true)}
+		},
+		"the revocation of its token": func(s *stretchScene) Command {
+			token := s.newToken(RoleRun, 0)
+			s.do(WithToken(token, stretchedLoop(9, false)))
+			return &RemoveToken{ID: token}
+		},
+		"the revocation of its worker's token": func(s *stretchScene) Command {
+			token := s.replaceWorkerByMachine(0)
+			begin(s)
+			return &RemoveToken{ID: token}
+		},
+		"the stop of its worker": func(s *stretchScene) Command {
+			s.replaceWorker(asMachine)
+			begin(s)
+			return &OrderWorker{Worker: "w", Order: OrderStop}
+		},
+		"fewer rounds": func(s *stretchScene) Command {
+			begin(s)
+			return stretchedLoop(7, false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+				c := prepare(s)
+				s.runToRound(5)
+				s.storeBefore(c)
+				s.do(c)
+				s.wantRounds(Running, 5)
+				s.wantLosses(0, "")
+			})
+		})
+	}
+}
+
+func TestOtherCommandsNeedNoStore(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		commands := []Command{
+			deployCommand("other*", "v1", 0, "A.Step"), stretchedLoop(9, false), stretchedLoop(20, false), &RemoveToken{ID: "nobody"},
+			&SetQueue{Name: "other", Paused: new(true)}, &SetQueue{Name: DefaultQueue, Paused: new(false)},
+			&OrderWorker{Worker: "w", Order: OrderDrain}, &OrderWorker{Worker: "other", Order: OrderStop}, &Cancel{ID: "l"},
+		}
+		if s.state.Level < RequestedStores {
+			commands = append(commands, nil)
+			s.refused(&StoreLoops{Loops: []string{"l"}}, Invalid, "feature level")
+		}
+		for _, c := range commands {
+			if need := s.state.StoresBefore(c); len(need.Loops) > 0 {
+				t.Errorf("%+v needs %+v", c, need)
+			}
+		}
+	})
+}
+
+func TestRoundsAreOrdinaryOnlyBrieflyAfterARequest(t *testing.T) {
+	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+		s.do(stretchedLoop(20, false))
+		s.runToRound(5)
+		s.storeBefore(nil)
+		s.runToRound(8)
+		s.wantRounds(Running, 7)
+		s.wait(StoreHold)
+		s.runToRound(12)
+		s.wantRounds(Running, 8)
+	})
+}
+
+func TestRequestEndsASprint(t *testing.T) {
+	s := newStretchSceneOfLevel(t, RequestedStores)
+	s.maySprint = true
+	s.do(stretchedLoop(sprintedLoopRounds, false))
+	s.runToEnd()
+	s.do(&StoreLoops{Loops: s.state.StoresBefore(stretchedLoop(20, false)).Loops})
+	if !s.sprint().EndsWithRound {
+		t.Fatal("the sprint goes on")
+	}
+	s.endSprint(25, SprintEnd{Wave: 1})
+	s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+	s.wantRounds(Running, 25)
+	s.refused(stretchedLoop(20, false), Conflict, "has reached round")
+}
+
+func TestNobodyWaitsForAStretchThatHasLostItsWorker(t *testing.T) {
+	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.leave("w")
+		if need := s.state.StoresBefore(nil); need.Awaited != "" {
+			t.Errorf("a node waits for %+v", need)
+		}
+	})
+}
+
+// The leader has stopped waiting, because the round has taken too long.
+func TestStorePassesWhatHasComeMeanwhile(t *testing.T) {
+	for name, event := range map[string]func(token string) Command{
+		"a pause": func(string) Command { return &SetQueue{Name: DefaultQueue, Paused: new(true)} },
+		"a rate": func(string) Command {
+			return &SetQueue{Name: DefaultQueue, Rate: &Rate{Count: 1, Period: 3600 * second}}
+		},
+		"a revocation": func(token string) Command { return &RemoveToken{ID: token} },
+		"full disks":   func(string) Command { return &SetFull{Reason: "the disks are full"} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+				token := s.newToken(RoleRun, 0)
+				s.do(WithToken(token, stretchedLoop(5, false)))
+				s.runToRound(5)
+				s.runIn(trio...)
+				s.do(event(token))
+				s.reload()
+				s.wantSuccess()
+				s.wantLosses(0, "")
+			})
+		})
+	}
+}
+
+func TestLoopStoresBeforeTheTokenOfItsWorkerExpires(t *testing.T) {
+	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+		const lifetime = interval / 2
+		s.replaceWorkerByMachine(lifetime)
+		s.beginInRound(5)
+		s.waitAsShortRounds(lifetime - second)
+		s.runToRound(7)
+		s.wantRounds(Running, 6)
+	})
+}
+
+func TestLoopWithTheDefaultIntervalHasOrdinaryRoundsInALimitedQueue(t *testing.T) {
+	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+		s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(2))})
+		s.do(loopOf(9, false))
+		s.runToRound(5)
+		s.wantRounds(Running, 4)
+	})
+}
+
+func TestFullMemoryLetsADraftKeepItsMessages(t *testing.T) {
+	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&SetMemory{Bytes: 1 << 40, Node: "n"})
+		s.do(&SetMemory{Bytes: s.state.memoryOfWork() * 3 / 5, Node: "n"})
+		if !s.state.reserveIsUsed() {
+			t.Fatal("the memory is not full")
+		}
+		s.do(s.reportWithMessages(100))
+		s.do(&SetMemory{})
+		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+		s.wantLosses(0, "")
+		s.wantLog("c0", logAfter(4)+" 5")
+	})
+}
+
+func TestSlowRoundsAreStored(t *testing.T) {
+	for name, x := range map[string]struct {
+		drainTimeout, store, round int64
+		isStored                   bool
+	}{
+		"a quick round":                              {0, 0, 6 * second, false},
+		"a round beyond the default":                 {0, 20 * second, 11 * second, true},
+		"a round that leaves no time for a store":    {0, 2 * second, 8 * second, true},
+		"a round beyond a short timeout":             {second, 0, 2 * second, true},
+		"a round beyond the time of a node":          {60 * second, 0, 13 * second, true},
+		"such a round with a store that is too dear": {60 * second, 5 * second, 13 * second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+				s.do(&WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: x.drainTimeout})
+				s.do(stretchedLoop(20, false))
+				s.runToRound(4)
+				s.do(&StoreLoops{Loops: []string{"l"}})
+				s.runToStore()
+				s.wait(x.store)
+				s.runToRound(5)
+				s.waitAsShortRounds(StoreHold)
+				s.runToRound(8)
+				before := s.loop().Done
+				s.runRoundIn(x.round)
+				s.runToRound(9)
+				if x.isStored {
+					before = 8
+				}
+				s.wantRounds(Running, before)
+			})
+		})
+	}
+}
+
+func TestSlowRoundEndsASprint(t *testing.T) {
+	s := newStretchSceneOfLevel(t, RequestedStores)
+	s.maySprint = true
+	s.do(stretchedLoop(sprintedLoopRounds, false))
+	s.runToEnd()
+	for round, took := range []int64{second, 11 * second} {
+		c := s.progress(uint64(round) + 5)
+		c.Slowest = took
+		s.do(c)
+		if ends := s.sprint().EndsWithRound; ends != (took > DefaultDrainTimeout) {
+			t.Errorf("after a round of %d ns, the sprint ends: %t", took, ends)
+		}
+	}
+}
+
+func TestFoldsKeepTheirOrderBehindAStore(t *testing.T) {
+	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&OpenJob{ID: "j", Fold: "c1", Ordered: true})
+		var want, got []string
+		for i := range uint64(4) {
+			want = append(want, fmt.Sprint("t", i))
+			s.do(&Submit{ID: want[i], Job: "j", Kind: Run, Inputs: 1, Options: &TaskOptions{Span: Span{i, 1}}})
+			s.end(want[i], Success)
+		}
+		s.runUntil(func(*StepInfo) bool {
+			if head := s.state.Head("c1"); head != nil && head.FoldOf != "" {
+				got = append(got, head.FoldOf)
+			}
+			return false
+		})
+		if !slices.Equal(slices.Compact(got), want) {
+			t.Errorf("the order is %v", got)
+		}
+		s.wantLog("c1", strings.Replace(logAfter(9), "m5", "m5 fold fold fold fold", 1))
+		s.wantLosses(0, "")
+	})
+}
+
+func TestStrandedTransactionWaitsForTheStore(t *testing.T) {
+	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+		s.do(&Submit{ID: "tx", Kind: Run, Options: &TaskOptions{Needs: []string{"label:gpu=yes"}, Sharing: importing(nil, []string{"c1"})}})
+		s.beginInRound(5)
+		s.join("x", func(c *WorkerUp) { c.Has = []string{"label:gpu=yes"} })
+		s.reload()
+		s.runUntil(func(*StepInfo) bool { return s.state.Task("tx").State == Running })
+		s.wantState("tx", Running)
+		s.wantRounds(Running, 5)
+		s.wantLosses(0, "")
+	})
+}
