@@ -24,6 +24,7 @@ func TestSteps(t *testing.T) {
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
 		"overtaken": testOvertakenPart, "unordered": testUnorderedStep, "earlier": testUndoOfEarlierClient,
 		"kept": testUndoKeepsMessages, "cancelled": testStepWithEndedContext, "running": testUndoOfRunningPart,
+		"default": testGroupWaitsForMessages, "blocked": testBlockedMessages, "arguments": testArgumentsOfMessages,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}
@@ -80,6 +81,51 @@ func testStepMessages(x teller) {
 	x.wantMessages(v, 0, 0)
 	x.exec("m2", `_ = farm.Submit(farm.Task{Namespace: "m2", Source: "1", Labels: map[string]string{"no": "worker"}})`, "")
 	x.wantMessages(v, 1, 0)
+}
+
+func testGroupWaitsForMessages(x teller) {
+	x.group("w0", "w1")
+	v := x.View("w0", "w1")
+	x.must(x.step(v, "", "Pass(30)"))
+	x.expect("n", []int{31, 31}, "w0", "w1")
+	x.must(x.step(v.WithoutMessages(), "", `_ = farm.Send("w1", "Hang")`))
+	x.must(x.step(x.View("w0"), "", `_ = farm.Send("w1", "Hang")`))
+
+	task := tasks.Task{ID: "w", Source: `_ = farm.Send("w0", "Divide")`}
+	_, err := v.Step(x.ctx, task, tasks.StepOptions{Detach: true})
+	x.must(err)
+	if r, err := v.Step(x.ctx, task, tasks.StepOptions{}); err == nil || len(r.Messages.Failed) != 2 {
+		x.t.Errorf("got %+v and %v", r, err)
+	}
+	x.must(x.step(v, "", "d = 2"))
+	_, err = v.Step(x.ctx, task, tasks.StepOptions{Resume: x.View()})
+	x.must(err)
+	x.expect("n", []int{37, 31}, "w0", "w1")
+}
+
+func testBlockedMessages(x teller) {
+	x.group("b0", "b1")
+	var told string
+	ctx := remark.To(x.ctx, func(text string) {
+		if told = text; strings.Contains(text, "farm.Wait") {
+			x.exec("b1", "d = -1", "")
+		}
+	})
+	_, err := x.View("b0", "b1").Exec(ctx, `_ = farm.Send("b1", "Hang")`)
+	x.must(err)
+	if !strings.Contains(told, "(2) wait in farm.Wait") || !strings.Contains(told, "--messages=false") {
+		x.t.Errorf("the step has said %q", told)
+	}
+}
+
+func testArgumentsOfMessages(x teller) {
+	x.must(x.step(x.group("arg0", "arg1", "arg2"), "", `func Measure() { n += len(farm.Arg("k")) }`))
+	task := tasks.Task{Source: `for _, to := range []string{"arg0", "arg2"} { farm.Send(to, "Measure") }`, Args: map[string]string{"k": "abc"}}
+	for _, rounds := range []int{0, 4} {
+		_, err := x.View("arg0", "arg1").Step(x.ctx, task, tasks.StepOptions{Rounds: rounds})
+		x.must(err)
+	}
+	x.expect("n", []int{30, 0, 0}, "arg0", "arg1", "arg2")
 }
 
 func (x teller) wantMessages(v *tasks.View, due, failed int) {

@@ -180,7 +180,8 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, at moment) {
 	}
 	isSuccessfulPart := c.Status == Success && t.isPart()
 	hasValue := isSuccessfulPart && len(o.value) > 0 && t.Namespace == x.group[0]
-	hasFiles := isSuccessfulPart && c.Files != nil
+	keepsFiles := t.isPart() || (at.level >= lentToMessages && x.has(t.Namespace))
+	hasFiles := c.Status == Success && keepsFiles && c.Files != nil
 	if !hasValue && !hasFiles && !o.hasText() {
 		return
 	}

@@ -5,7 +5,7 @@ import (
 	"farm/internal/wire"
 )
 
-// A journal holds the bundle of each part that has created files. A client writes the bundles in
+// A journal holds the bundle of each part or message that has created files. A client writes the bundles in
 // their order, and so gets the newest file of each name. The scheduler cannot look into a bundle, but
 // the worker reports a hash of its names. A bundle replaces the earlier one of its namespace with
 // the same names, so a checkpoint that each round writes again needs its space only once.
@@ -23,7 +23,7 @@ const (
 	extraRemovals = 1024
 )
 
-// JournalBundle has the files that a part of a loop has created.
+// JournalBundle has the files that a part or message of a loop has created.
 type JournalBundle struct {
 	Number    uint64 // for JournalQuery.FromBundle; only a query sets it
 	Round     uint64

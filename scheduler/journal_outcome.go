@@ -6,7 +6,7 @@ import (
 	"farm/internal/wire"
 )
 
-// An outcome is the message Outcome of api/farm.proto. Only journals look into it. The scheduler
+// An outcome is the message Outcome of api/farm.proto. Only steps look into it. The scheduler
 // reads the few fields itself, so that the result can never depend on the version of a library.
 
 // Numbers of the fields of an outcome.
@@ -22,7 +22,7 @@ const (
 	fieldNotice     = 740
 )
 
-// Wire types of protocol buffers. An outcome has no others.
+// Wire types of protocol buffers. Outcomes and bodies have no others.
 const (
 	varintField = 0
 	bytesField  = 2
@@ -44,31 +44,35 @@ type outcomeParts struct {
 // readOutcome returns no parts for bytes that are not an outcome.
 func readOutcome(b []byte) (o outcomeParts) {
 	var shown []byte
-	r := wire.NewReader(b)
-	for len(r.Rest()) > 0 && r.Err() == nil {
-		var content []byte
-		var isSet bool
-		tag := r.Uint()
-		switch tag & 7 {
-		case varintField:
-			isSet = r.Uint() != 0
-		case bytesField:
-			content = r.Bytes()
-		default:
-			return outcomeParts{}
-		}
-		if tag>>3 == fieldValueShown {
+	isValid := readFields(b, func(field uint64, content []byte, isSet bool) {
+		if field == fieldValueShown {
 			shown = content
 		}
-		o.set(tag>>3, content, isSet)
-	}
-	if r.Err() != nil || len(o.fileNames) > maxNamesHash {
+		o.set(field, content, isSet)
+	})
+	if !isValid || len(o.fileNames) > maxNamesHash {
 		return outcomeParts{}
 	}
 	if len(o.value) == 0 {
 		o.value = shown
 	}
 	return o
+}
+
+// readFields passes the fields of a protocol buffer to a function, and reports whether all were valid.
+func readFields(b []byte, use func(field uint64, content []byte, isSet bool)) bool {
+	r := wire.NewReader(b)
+	for len(r.Rest()) > 0 && r.Err() == nil {
+		switch tag := r.Uint(); tag & 7 {
+		case varintField:
+			use(tag>>3, nil, r.Uint() != 0)
+		case bytesField:
+			use(tag>>3, r.Bytes(), false)
+		default:
+			return false
+		}
+	}
+	return r.Err() == nil
 }
 
 func (o *outcomeParts) set(field uint64, content []byte, isSet bool) {

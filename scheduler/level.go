@@ -405,7 +405,7 @@ const (
 	// limit 1 that may have begun. See removeInterruptedPart.
 	unrepeatedParts = 11
 	// lastingArguments is the level from which a loop remembers its --store-every even if no stretch has
-	// begun. See lendsArguments.
+	// begun. Only the leader of release 0.11 reads that, so lentToMessages ends it.
 	lastingArguments = 11
 	// scopedValues is the level from which a journal records the scope of each value. See journal_rights.go.
 	scopedValues = 11
@@ -451,6 +451,11 @@ const (
 	// RequestedStores is the level from which a loop stores before anything else that farm decides could cost its
 	// rounds. See steps_stretch_request.go.
 	RequestedStores = 12
+	// lentToMessages is the level from which the messages of a plain step get its arguments, and from which steps
+	// and loops keep the files of their messages. See steps_lending.go.
+	lentToMessages = 12
+	// countedWaves is the level from which the withheld messages of loops count for the limit of their receiver. See roomInWave.
+	countedWaves = 12
 )
 
 // RaiseLevel raises the feature level.

@@ -82,7 +82,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
 	hasTie := t.Source().Tied() || t.Source() == source.Request
-	isInOtherRecords := t.failureKeys() != nil || t.sequels().watched != 0
+	isInOtherRecords := t.listingKeys() != nil || t.sequels().watched != 0
 	if t.hasValues() || t.hasFurtherRecords() || isInOtherRecords || hasTie {
 		kind = listedLarge
 	}
@@ -90,7 +90,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		kind = listedParked
 	}
 	r.parked.add(t, 1)
-	for _, key := range t.failureKeys() {
+	for _, key := range t.listingKeys() {
 		r.rec.Put(key, append([]byte{recordVersion}, t.ID...))
 	}
 	reusableTasks{r.rec}.add(t, at.level)
@@ -345,7 +345,7 @@ func (r *retentionStore) deleteFinished(t *TaskRecord) {
 	r.blobs.chunks.unpin(t.LargeResult)
 	reusableTasks{r.rec}.remove(t)
 	sequelList{r.rec}.unwatch(t)
-	for _, key := range t.failureKeys() {
+	for _, key := range t.listingKeys() {
 		r.rec.Delete(key)
 	}
 	r.rec.Delete("t/" + t.ID)

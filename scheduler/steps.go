@@ -22,6 +22,7 @@ import (
 //	steps_repeat.go  a plain step meets its command again
 //	steps_tasks.go   tasks join and leave their step
 //	steps_order.go   messages are held until they may run
+//	steps_lending.go messages get the arguments of their step, and it keeps their files
 //	steps_loop.go    rounds
 //	steps_stretch.go rounds whose variables are stored together
 //	steps_foothold.go the slots that a running loop keeps
@@ -68,6 +69,7 @@ type stepRecord struct {
 	id    string
 	group []string // assignments share it, so it is replaced and never changed
 	task  *Submit  // the part of a loop, or the code and options of a resumption; can be nil
+	loan  loan     // of a plain step
 
 	stepProgress
 	members  []memberFlags // by position

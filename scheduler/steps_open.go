@@ -254,7 +254,8 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	}
 	s.steps.reopen(x, s.Clock)
 	s.namespaces.markResets(x)
-	if losesInterval := x.stretch.statedInterval() != 0 && c.StoreEvery == 0; losesInterval && s.Level >= lastingArguments {
+	recordsLoss := s.Level >= lastingArguments && s.Level < lentToMessages
+	if losesInterval := x.stretch.statedInterval() != 0 && c.StoreEvery == 0; losesInterval && recordsLoss {
 		x.hadInterval = true
 	}
 	x.rounds, x.stopping = c.Rounds, false

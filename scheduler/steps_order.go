@@ -84,7 +84,7 @@ func (s *State) withholds(t *TaskRecord) bool {
 	mustWait := !t.isPart()
 	if mustWait && !x.isLoop() {
 		position, inGroup := x.positions[t.Namespace]
-		mustWait = inGroup && (x.held[position] != nil || !s.partAdmits(x, position))
+		mustWait = inGroup && (x.held[position] != nil || !x.partAdmits(position, s.tasks, &s.namespaces, s.Level))
 	}
 	if mustWait {
 		s.withhold(x, t)
@@ -109,6 +109,7 @@ func (s *State) withhold(x *stepRecord, t *TaskRecord) {
 		}
 	}
 	heap.Push(x.held[gate], heldMessage{t})
+	s.steps.countWithheld(t, 1)
 	switch {
 	case !x.isLoop():
 		f.ofSteps.add(t)
@@ -117,11 +118,38 @@ func (s *State) withhold(x *stepRecord, t *TaskRecord) {
 	}
 }
 
+// countWithheld adds a withheld message to the number of its receiver (by is 1), or subtracts it (-1).
+func (l *stepStore) countWithheld(t *TaskRecord, by int) {
+	if !t.link().inLoop || t.Namespace == "" {
+		return
+	}
+	if l.withheldFor == nil {
+		l.withheldFor = map[string]int{}
+	}
+	addToCount(l.withheldFor, t.Namespace, by)
+}
+
+// roomInWave checks that the receiver of a message has room for it, if the sender belongs to a loop. b has the
+// earlier submissions of the report.
+//
+// Messages that multiply in each wave would otherwise fill the queue of all users. Other senders count only the
+// line. So the withheld messages of a failed loop refuse neither a repair nor the work of others.
+func (l *stepStore) roomInWave(sender *TaskRecord, c *Submit, b *batch, line []*TaskRecord, level uint64) Result {
+	isInLoop := sender.link() != nil && sender.link().inLoop
+	waiting := len(line) + l.withheldFor[c.Namespace] + b.queued[c.Namespace]
+	if level < countedWaves || !isInLoop || waiting < MaxNamespaceQueue {
+		return Result{Code: OK}
+	}
+	return refuse(Limit, "%d messages wait for namespace %s, which is the limit: unless they multiply by mistake, "+
+		"spread them over more receivers or rounds, or join them", MaxNamespaceQueue, c.Namespace)
+}
+
 // leaveGate takes a withheld message from its gate.
 func (f *latecomers) leaveGate(t *TaskRecord, steps *stepStore) {
 	x := steps.of(t)
 	gate := x.gateOf(t)
 	heap.Remove(x.held[gate], heldMessage{t})
+	steps.countWithheld(t, -1)
 	if len(*x.held[gate]) == 0 {
 		delete(x.held, gate)
 		f.closeGate(t.Namespace, x)
@@ -205,19 +233,19 @@ func (l *stepStore) wakeWithholding(now int64) {
 }
 
 // partAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
-func (s *State) partAdmits(x *stepRecord, position int) bool {
-	part := x.livePart(position, s.tasks, s.Level)
-	if s.steps.of(part) != x {
+func (x *stepRecord) partAdmits(position int, tasks taskTable, namespaces *namespaceStore, level uint64) bool {
+	part := x.livePart(position, tasks, level)
+	if part.link() == nil || part.isOfOtherStep(x.id) {
 		return x.sealed || x.members[position]&partExpected == 0
 	}
-	n := s.namespaces.get(part.Home()) // nil for a transaction, which can leave its lines
+	n := namespaces.get(part.Home()) // nil for a transaction, which can leave its lines
 	return part.Blocked() || (n != nil && n.has(part))
 }
 
 // admitBehindParts admits a portion of the messages of a plain step.
 func (s *State) admitBehindParts(x *stepRecord) {
 	for _, position := range x.gates {
-		for x.held[position] != nil && s.mayDo(stepping) && s.partAdmits(x, position) {
+		for x.held[position] != nil && s.mayDo(stepping) && x.partAdmits(position, s.tasks, &s.namespaces, s.Level) {
 			s.admit(x.firstHeld(position))
 		}
 	}

@@ -32,6 +32,7 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		x.interrupted = false
 	}
 	if c.Task != nil {
+		x.loan.follow(c.Task, s.Level)
 		s.setStepTask(x, c.Task)
 		x.beginResume(s.Order)
 	}

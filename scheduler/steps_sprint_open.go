@@ -72,7 +72,7 @@ func (s *State) considerSprint(x *stepRecord) {
 	if s.Level < sprintedRounds || h.phase != drafting || !mayPay {
 		return
 	}
-	if !s.callsPassFreely(x) || !s.holders.canSprint(x, &s.access.tokens) {
+	if !s.callsPassFreely(x) || !s.holders.canSprint(x, &s.access.tokens) || x.mayLoseLetterFiles(s.workers.list, s.Level) {
 		return
 	}
 	s.Order++

@@ -55,6 +55,8 @@ type stepStore struct {
 	pending []*stepRecord // for advanceStep
 	dirty   []*stepRecord
 
+	withheldFor map[string]int // withheld messages of loops by their receiver
+
 	journals journalStore
 	counts   LoopCounts
 }
@@ -116,7 +118,7 @@ func (l *stepStore) index(x *stepRecord) {
 	for i, name := range x.group {
 		x.positions[name] = i
 	}
-	size := stepMemory + textMemory(x.id) + listMemory(x.group) + len(x.group)*elementMemory
+	size := stepMemory + textMemory(x.id) + listMemory(x.group) + len(x.group)*elementMemory + len(x.loan.work)
 	if x.task != nil {
 		size += allocated(len(x.task.Body)) + x.task.Options.footprint()
 	}
@@ -127,7 +129,7 @@ func (l *stepStore) index(x *stepRecord) {
 // define stores the group and the task of an open step.
 func (l *stepStore) define(x *stepRecord) {
 	l.index(x)
-	l.rec.Put(stepGroupPrefix+x.id, appendStepTask(appendStrings([]byte{recordVersion}, x.group), x.task))
+	l.rec.Put(stepGroupPrefix+x.id, x.loan.append(appendStepTask(appendStrings([]byte{recordVersion}, x.group), x.task)))
 }
 
 // changed marks an open step for advanceStep and for Settle.
@@ -503,7 +505,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 	if x.task, err = readStepTask(definition); err != nil {
 		return nil, err
 	}
-	x.task = x.task.asStepTask()
+	x.task, x.loan = x.task.asStepTask(), readLoan(definition)
 	if version != recordVersion || len(x.group) != len(x.members) {
 		return nil, wire.ErrCorrupt
 	}

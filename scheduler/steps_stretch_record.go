@@ -47,7 +47,7 @@ type Draft struct {
 	Count     uint64  // tasks of the stretch that run in the namespace before this one
 	Stores    bool    // the task runs no code, and reports the changes of the whole stretch
 	Cell      *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
-	Lender    *Submit // that part, if the task gets its arguments
+	Lent      []byte  // fields of an api.Work that a message gets from its step or loop, unless it has its own
 	FallsBack bool    // the loop heeds Complete.Undraftable
 
 	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
@@ -56,18 +56,13 @@ type Draft struct {
 	Unheard                    bool   // the task's worker is in SprintEnd.Unheard
 }
 
-// lendsArguments reports whether a loop has or has had OpenStep.StoreEvery. Its messages may then read
-// the arguments of its parts. A command without the flag must not take these away, because the
-// receivers would read empty texts, and compute a wrong result.
-func (x *stepRecord) lendsArguments() bool { return x.stretch.isUsed() || x.hadInterval }
-
 // DraftOf returns the draft of a running task. It is zero for most tasks.
 func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 	x := s.steps.of(t)
-	if x == nil || !x.lendsArguments() || !x.has(t.Namespace) {
+	if x == nil || !x.has(t.Namespace) {
 		return d
 	}
-	d.Lender = x.task
+	d.Lent = x.lentTo(t, s.tasks, s.Level)
 	h := &x.stretch
 	w := s.workers.get(t.Worker)
 	mayActOutside := h.cadence.isDefault && w != nil && t.canActOutside(w)

@@ -329,36 +329,3 @@ func TestAssignmentsInTheGroupNameThePart(t *testing.T) {
 		wantPart("in the last stretch", "c0", true)
 	})
 }
-
-func TestLoopKeepsLendingItsArguments(t *testing.T) {
-	type row struct {
-		begin     func(*stretchScene)
-		fromLevel uint64
-	}
-	forEachCase(t, map[string]row{
-		"in a stretch": {func(s *stretchScene) { s.beginInRound(3) }, storedStretches},
-		"after a failure": {func(s *stretchScene) {
-			s.beginInRound(1)
-			s.failInRound(3)
-		}, storedStretches},
-		"before the first stretch": {func(s *stretchScene) { s.beginInRound(1) }, lastingArguments},
-		"without the flag":         {func(s *stretchScene) { s.do(loopOf(9, false)) }, NewestLevel + 1},
-	}, func(t *testing.T, s *stretchScene, x row) {
-		if s.state.Level >= defaultStretches {
-			return // no loop of that level loses its interval
-		}
-		x.begin(s)
-		s.do(loopOf(9, true))
-		s.do(loopOf(10, false))
-		s.runToRound(5)
-		s.runIn(trio...)
-		message := s.state.Head("c0")
-		d := s.state.DraftOf(message)
-		if lends := d.Lender != nil; message.isPart() || lends != (s.state.Level >= x.fromLevel) {
-			t.Errorf("task %s gets the arguments: %t", message.ID, lends)
-		}
-		if d.Cell != nil {
-			t.Error("a killed process would be no failure")
-		}
-	})
-}

@@ -21,6 +21,8 @@ type stepLink struct {
 	phase  linkPhase
 	inLoop bool
 
+	createdFiles bool // see markCreatedFiles
+
 	heldIndex heap.Position
 	dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
 	void      bool // the task has stored a draft, or its stretch was dropped; it ends without a record
@@ -39,12 +41,18 @@ func (k *stepLink) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendString(b, k.id), k.serial)
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.wave), k.sender), k.sent)
 	b = wire.AppendUint(wire.AppendUint(b, k.rank), k.parent)
-	return wire.AppendBool(append(b, byte(k.phase)), k.inLoop)
+	b = wire.AppendBool(append(b, byte(k.phase)), k.inLoop)
+	if k.createdFiles { // only from level 12 on
+		b = wire.AppendBool(b, true)
+	}
+	return b
 }
 
 func readStepLink(r *wire.Reader) *stepLink {
-	return &stepLink{id: r.String(), serial: r.Uint(), wave: r.Uint(), sender: r.Uint(), sent: r.Uint(),
+	k := &stepLink{id: r.String(), serial: r.Uint(), wave: r.Uint(), sender: r.Uint(), sent: r.Uint(),
 		rank: r.Uint(), parent: r.Uint(), phase: linkPhase(r.Byte()), inLoop: r.Bool()}
+	k.createdFiles = len(r.Rest()) > 0 && r.Bool()
+	return k
 }
 
 // link returns nil unless the task, which can be nil, belongs to a step.
@@ -134,6 +142,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		x := s.steps.find(c.Step)
 		s.steps.reopen(x, s.Clock)
 		x.sealed = false
+		s.steps.recordLoan(x, c, s.Level)
 		t.options().step = x.newLink(0, uint64(x.positions[t.Namespace]), s.Order+1)
 		s.steps.markForPart(x, x.positions[t.Namespace], s.Level)
 	case parent.link() != nil && t.Origin() != "":
@@ -307,10 +316,19 @@ func (s *State) leaveStep(t *TaskRecord) {
 	case x.isLoop() || !inGroup || t.State != Succeeded:
 	case t.isPart():
 		x.members[position] |= partSucceeded
-	case x.members[position]&partSucceeded == 0:
-		if part := s.tasks.byID[x.partID(0, position)]; part == nil || part.Order > t.Order { // an older part has waited for it
-			x.members[position] |= partOvertaken
-		}
+	default:
+		t.markCreatedFiles(s.Level)
+		x.markIfOvertaken(position, t, s.tasks)
+	}
+}
+
+// markIfOvertaken follows the success of a plain step's message in the namespace at a position.
+func (x *stepRecord) markIfOvertaken(position int, message *TaskRecord, tasks taskTable) {
+	if x.members[position]&partSucceeded != 0 {
+		return
+	}
+	if part := tasks.byID[x.partID(0, position)]; part == nil || part.Order > message.Order { // an older part has waited for it
+		x.members[position] |= partOvertaken
 	}
 }
 

@@ -85,6 +85,7 @@ type TaskRecord struct {
 	stored        bool          // the task has a record q/<task>
 	awaiting      bool          // waits for other tasks, so it is in no queue
 	stranded      bool          // the transaction has left its lines for lack of a worker, see transaction_stranded.go
+	sentNothing   bool          // see SentNothing
 }
 
 // Limits of a task. Step refuses more.

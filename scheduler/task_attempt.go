@@ -176,9 +176,12 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 // createSubtasks creates the checked subtasks of a successful report, with its timers and replies.
 func (s *State) createSubtasks(t *TaskRecord, c *Complete, children []*Submit) {
 	replaced := s.retention.recordTies(t, c)
+	t.sentNothing = true
 	for _, child := range t.hurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
 		s.retention.freeIDOfSubtask(child, s.moment())
-		s.createTask(child, t, t.subtaskToken())
+		if s.createTask(child, t, t.subtaskToken()).Origin() != "" {
+			t.sentNothing = false
+		}
 	}
 	s.cancelReplaced(t, replaced)
 }

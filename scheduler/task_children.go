@@ -177,7 +177,7 @@ func (b *batch) childAllowed(t *TaskRecord, c *Submit) Result {
 	case s.steps.hasOpenLoop(c.ID):
 		return takenByLoop(c.ID)
 	}
-	r := s.submitAllowed(c, t, b)
+	r := firstRefusal(s.steps.roomInWave(t, c, b, s.namespaces.getOrEmpty(c.Namespace).tasks, s.Level), s.submitAllowed(c, t, b))
 	u := c.Options.unique()
 	switch {
 	case u == nil || r.Code != OK:

@@ -190,7 +190,7 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 		}
 		part := x.livePart(position, s.tasks, s.Level)
 		isTransactionInLines := s.steps.of(part) == x && len(part.places) > 0
-		return isTransactionInLines || s.partAdmits(x, position)
+		return isTransactionInLines || x.partAdmits(position, s.tasks, &s.namespaces, s.Level)
 	})
 }
 

@@ -48,6 +48,10 @@ func (t *TaskRecord) setOrigin(c *Submit, parent *TaskRecord, at moment) {
 	}
 }
 
+// SentNothing reports whether a task has succeeded without a message, so that its client need not ask for
+// any. No record has this fact, so only the task of the effect TaskEnded knows it.
+func (t *TaskRecord) SentNothing() bool { return t.sentNothing }
+
 func (l *liveList) countMessage(t *TaskRecord, by int) {
 	origin := t.Origin()
 	if origin == "" {
@@ -86,9 +90,12 @@ func (t *TaskRecord) isFailedMessage() bool {
 func failuresFrom(origin string) string  { return "go/" + origin + " " }
 func failuresIn(namespace string) string { return "gn/" + namespace + " " }
 
-// failureKeys returns the keys of the records that list a finished task as a failure of its step,
-// and as a failed message. The newest message sorts first.
-func (t *TaskRecord) failureKeys() (keys []string) {
+// listingKeys returns the keys of the records that list a finished task as a message with files, as a
+// failure of its step, and as a failed message. The newest failed message sorts first.
+func (t *TaskRecord) listingKeys() (keys []string) {
+	if k := t.link(); k != nil && k.createdFiles {
+		keys = append(keys, t.createdFilesKey())
+	}
 	if t.hasFailedInStep() {
 		keys = append(keys, stepFailureKey(t.link().serial, t.link().sent))
 	}

@@ -48,7 +48,8 @@ func eachFileTo(to FileReceiver) func(bundle.Entry, io.Reader) error {
 
 // SaveFiles waits until a task with KeepFiles has ended, and writes the files that it has created into a folder.
 // Each file appears as a whole, and replaces an existing one. If the task failed or was cancelled, the error
-// is a *TaskError, and the files of Task.KeepFailedFiles are below FailedFolder.
+// is a *TaskError, and the files of Task.KeepFailedFiles are below FailedFolder. For the part of a step, SaveFiles also
+// writes the files that the step's messages have created in the same namespace so far.
 func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	t, err := c.farm.WaitTask(ctx, id)
 	if err != nil {
@@ -71,5 +72,8 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	if err := deliver.FilesOfTask(ctx, c.farm, t, dir, keeps); err != nil {
 		return fmt.Errorf("files of task %s: %w", id, err)
 	}
-	return failure
+	if failure != nil {
+		return failure
+	}
+	return c.saveFilesOfMessages(ctx, t, dir)
 }

@@ -19,8 +19,8 @@
 //	sums, err := Sum.Pull(ctx, view)
 //
 // [Client.Build] compiles your own package instead, and [CallEach] calls a [Program.Method] in each context.
-// With [View.WithMessages], such a step also waits for the messages that it sends. [Client.Update] changes several variables
-// in one transaction.
+// Such a step also waits for the messages that it sends, unless the view is [View.WithoutMessages]. [Client.Update] changes
+// several variables in one transaction.
 //
 // # Loops
 //

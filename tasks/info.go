@@ -400,6 +400,7 @@ type Info struct {
 	encoded []byte // exact result of a call with encoded arguments
 
 	sentUnordered bool // see partTimes
+	sentNothing   bool // if false, the task may have sent messages
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -462,7 +463,7 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()
-	i.sentUnordered = t.GetSentUnordered()
+	i.sentUnordered, i.sentNothing = t.GetSentUnordered(), t.GetSentNothing()
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())

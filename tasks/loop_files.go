@@ -14,7 +14,7 @@ import (
 	"farm/tasks/internal/job/deliver"
 )
 
-// LoopFiles writes the files that the parts of a loop with Task.KeepFiles create. Create it with
+// LoopFiles writes the files that the parts and messages of a loop with Task.KeepFiles create. Create it with
 // Client.LoopFiles. It is not safe for concurrent use.
 type LoopFiles struct {
 	// Flat puts the files into the folder itself, and not into a folder for each namespace. It suits

@@ -198,7 +198,7 @@ func roundWarning(id string, e *api.LoopEntry) string {
 	case e.Kind == "discarded":
 		what = fmt.Sprintf("farm has discarded the created files, such as %q; to get them, start the loop with --out-dir or --keep-files (KeepFiles)", what)
 	case isDiscarded:
-		what = fmt.Sprintf("farm has discarded the files of a message, such as %q; it keeps only the files that the loop's own method creates", what)
+		what = fmt.Sprintf("farm has discarded the files of a message, such as %q; with --out-dir or --keep-files (KeepFiles), it keeps those of the messages within the group", what)
 	}
 	return fmt.Sprintf("warning: loop %s, %s: %s", id, placeInLoop(e), what)
 }

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ type StepOptions struct {
 	// that are on their way continue. The same call with the same ID runs the cancelled tasks again.
 	Cancel bool
 	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
-	// and a task that has failed or was cancelled there runs again. With WithMessages, all failed messages run again too.
+	// and a task that has failed or was cancelled there runs again. If the step includes its messages, the failed ones run again too.
 	// They get the program, timeout, retries and resources of the task.
 	Resume *View
 	// Prepare can change the code and the options of a namespace's task, or refuse the task. Several goroutines call it.
@@ -50,7 +51,7 @@ type StepReport struct {
 	Changed   []string // the task has succeeded
 	Unchanged []string // the task has failed, was cancelled, or was not submitted
 	Unknown   []string // the task may still run, or the client has not learnt its outcome
-	Messages  Messages // only with WithMessages
+	Messages  Messages // only if the step has waited for them
 	Loop      *Loop    // only with Rounds; the lists of namespaces are then empty
 	// Notices has lines for the user: an earlier call has run the step, or its result may not be the expected one.
 	// View.Run logs them with log/slog.
@@ -60,6 +61,8 @@ type StepReport struct {
 // Step runs a cell or a method in each namespace. It is the general form of [View.Run], and keeps no results. Step submits all
 // tasks without waiting for any, so only the farm limits how many run. If the farm is full, the later tasks follow when
 // earlier ones have ended. With Task.Within, which counts from each submission, Step submits 64 tasks at a time.
+//
+// A step in several namespaces includes its messages, see [View.WithMessages].
 //
 // The report is nil if the step could not begin. The error has a *ViewError if a namespace has failed, and a
 // *NamespaceError for each failed message.
@@ -86,13 +89,12 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	s.warnIfOvertaken(ctx, began)
 	s.notices = append(s.notices, s.times.warnings()...)
 	report, err := s.report()
-	if !v.messages {
+	if !v.includesMessages() || o.Detach {
 		return report, err
 	}
-	var waitErr error
-	report.Messages, waitErr = s.awaitMessages(ctx)
-	if waitErr == nil && len(report.Messages.Failed) == 0 {
-		return report, err
+	waitErr := s.reportMessages(ctx, v, report)
+	if len(report.Messages.Failed) == 0 {
+		return report, cmp.Or(err, waitErr)
 	}
 	errs := []error{err, waitErr}
 	for _, failed := range report.Messages.Failed {
@@ -116,7 +118,7 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 		return fmt.Errorf("%w: --resume (Resume) needs the ID of the step", ErrInvalid)
 	case o.StoreEvery != 0:
 		return checkStoreEvery(o)
-	case !v.messages, o.Rounds != 0:
+	case v.messages != withMessages, o.Rounds != 0:
 		return nil
 	case o.Detach:
 		return fmt.Errorf("%w: a detached step waits for nothing; repeat it later with the same ID to wait for its messages", ErrInvalid)

@@ -3,6 +3,7 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,13 +11,43 @@ import (
 	"farm/api"
 )
 
-// WithMessages returns a view whose steps include their messages. Exec, Run, Step and CallEach then end only when the subtasks
-// of their tasks have ended, and the subtasks of those. They fail if one has failed or was cancelled. They wait neither for
-// timers, which are subtasks with a delay or a start time, nor for the messages of other steps.
+// messageChoice says whether the steps of a view include their messages.
+type messageChoice int
+
+const (
+	messagesOfGroups messageChoice = iota // only in several namespaces, and as far as the farm can tell them
+	withMessages
+	withoutMessages
+)
+
+// WithMessages returns a view whose steps include their messages, also in a single namespace. In several namespaces, that
+// is the default. Exec, Run, Step and CallEach then end only when the subtasks of their tasks have ended, and the subtasks
+// of those. They fail if one has failed or was cancelled. They wait neither for timers, which are subtasks with a delay or
+// a start time, nor for the messages of other steps.
+//
+// A step cannot wait if it is detached, belongs to a job, or has a token with the role call. By default, it then ends with
+// its tasks. This view refuses such a step instead, and also one with a Keep below 7 days.
 func (v *View) WithMessages() *View {
 	w := *v
-	w.messages = true
+	w.messages = withMessages
 	return &w
+}
+
+// WithoutMessages returns a view whose steps end with their own tasks, while their messages continue. It suits messages
+// that wait for a later step, and objects that never stop sending. The rounds of a loop always include their messages.
+func (v *View) WithoutMessages() *View {
+	w := *v
+	w.messages = withoutMessages
+	return &w
+}
+
+func (v *View) includesMessages() bool {
+	return v.messages == withMessages || (v.messages == messagesOfGroups && len(v.names) > 1)
+}
+
+// doesWithoutMessages reports whether a step goes on after an error, because its token may not see messages.
+func (v *View) doesWithoutMessages(err error) bool {
+	return v.messages != withMessages && errors.Is(err, ErrDenied)
 }
 
 // Messages describes the messages of a step, or those to some namespaces.
@@ -31,6 +62,11 @@ type Messages struct {
 	Loops []string
 	// StoredRounds has Loop.Done for the IDs in Loops that run with StepOptions.StoreEvery.
 	StoredRounds map[string]int
+	// Files has the messages of a step that have created files within its group, by receiver and then in the order in which they
+	// ran. Each has only ID, Namespace, State, CreatedBytes and Discarded. Client.SaveFiles writes their files.
+	Files []*Info
+
+	blocked int // those of Due that wait in farm.Wait
 }
 
 // maxFailedMessages is the greatest length of Messages.Failed.
@@ -56,6 +92,7 @@ func (c *Client) listMessages(ctx context.Context, names []string, stale bool, r
 			return Messages{}, fmt.Errorf("ask for messages: %w", err)
 		}
 		all.Due += int(r.GetMessages().GetDue())
+		all.blocked += int(r.GetMessages().GetBlocked())
 		failed := r.GetMessages().GetFailed()
 		for _, t := range failed[:min(len(failed), maxFailedMessages-len(all.Failed))] {
 			all.Failed = append(all.Failed, failureOf("message", t))
@@ -75,29 +112,117 @@ func failureOf(noun string, t *api.Task) *NamespaceError {
 	return &NamespaceError{cmp.Or(t.Namespace, "?"), reason}
 }
 
-// senders returns the IDs of the step's tasks that have succeeded. Only those have sent messages.
-func (s *step) senders() (ids []string) {
+// senders returns the IDs of the step's tasks that may have sent messages, and reports whether all tasks have succeeded.
+func (s *step) senders() (ids []string, isComplete bool) {
+	isComplete = true
 	for _, p := range s.all {
-		if p.outcome == partChanged {
+		switch {
+		case p.outcome != partChanged:
+			isComplete = false
+		case !p.sentNothing:
 			ids = append(ids, p.id)
 		}
 	}
-	return ids
+	return ids, isComplete
 }
 
-// awaitMessages waits for the end of the step's messages. With an error, it returns their last known state.
-func (s *step) awaitMessages(ctx context.Context) (last Messages, err error) {
-	ids := s.senders()
-	for began := time.Now(); ; pause(ctx, began) {
+// reportMessages waits for the messages of a step, and adds them to its report. Without a sender, it makes no request.
+func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) (err error) {
+	ids, isComplete := s.senders()
+	report.Messages, err = s.awaitMessages(ctx, ids, isComplete)
+	if v.doesWithoutMessages(err) {
+		if s.times.sender != "" {
+			const text = "step %s has not waited for its messages, because its token may not see messages"
+			report.Notices = append(report.Notices, fmt.Sprintf(text, report.ID))
+		}
+		return nil
+	}
+	mayHaveFiles := len(ids) > 0 && (s.task.Call != "" || s.options.Prepare != nil) // cells create no files
+	if err == nil && mayHaveFiles {
+		report.Messages.Files, err = s.c.messagesWithFiles(ctx, &api.ListMessages{FilesOfStep: report.ID})
+	}
+	return err
+}
+
+// awaitMessages waits for the end of the messages of some tasks. With an error, it returns their last known state.
+func (s *step) awaitMessages(ctx context.Context, ids []string, isComplete bool) (last Messages, err error) {
+	began := time.Now()
+	wait := messageWait{step: s.task.ID, began: began, active: began}
+	for ; ; pause(ctx, began) {
 		now, err := s.c.messagesFrom(ctx, ids)
 		if err != nil {
 			return last, err
 		}
 		// A message can wait for a namespace in which the step has failed, and would then hide that failure for ever.
-		if now.Due == 0 || len(ids) < len(s.all) {
+		if now.Due == 0 || !isComplete {
 			return now, nil
 		}
 		last = now
 		s.progress(0, now)
+		if text := wait.remark(now, time.Now()); text != "" {
+			tellOrWarn(ctx, "%s; --messages=false (WithoutMessages) waits only for the parts", text)
+		}
 	}
+}
+
+// Times after which a step explains why it does not end.
+const (
+	blockedPatience = time.Second      // all its remaining messages wait in farm.Wait
+	messagePatience = 30 * time.Second // they have outlasted the parts, as those of objects that never stop sending do
+)
+
+// messageWait follows the messages of a step after the end of its parts.
+type messageWait struct {
+	step                  string
+	began, active         time.Time // the second is the last moment at which a message could run
+	toldBlocked, toldLong bool
+}
+
+// remark returns a reason for the wait that the user has not heard yet, or "".
+func (w *messageWait) remark(m Messages, now time.Time) string {
+	if m.blocked < m.Due {
+		w.active = now
+	}
+	switch {
+	case w.toldBlocked:
+	case now.Sub(w.active) >= blockedPatience:
+		w.toldBlocked = true
+		return fmt.Sprintf("all remaining messages of step %s (%d) wait in farm.Wait, so the step ends only after other work has released them", w.step, m.Due)
+	case !w.toldLong && now.Sub(w.began) >= messagePatience:
+		w.toldLong = true
+		return fmt.Sprintf("the parts of step %s have ended, and it still waits for messages (%d)", w.step, m.Due)
+	}
+	return ""
+}
+
+// messagesWithFiles returns all messages for which a request with FilesOfStep or FilesOfPart asks.
+func (c *Client) messagesWithFiles(ctx context.Context, q *api.ListMessages) (list []*Info, err error) {
+	for {
+		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: q}}, false)
+		if err != nil {
+			return nil, fmt.Errorf("ask for the files of messages: %w", err)
+		}
+		for _, t := range r.GetMessages().GetWithFiles() {
+			list = append(list, newInfo(t))
+		}
+		next := r.GetMessages().GetNextFiles()
+		if len(next) == 0 {
+			return list, nil
+		}
+		q = &api.ListMessages{FilesOfStep: q.FilesOfStep, FilesOfPart: q.FilesOfPart, FilesFrom: next}
+	}
+}
+
+// saveFilesOfMessages writes the files of the messages that a task's step has delivered to its namespace so far.
+func (c *Client) saveFilesOfMessages(ctx context.Context, t *api.Task, dir string) error {
+	if mayBePart := t.Namespace != "" && t.Parent == "" && t.Job == ""; !mayBePart {
+		return nil
+	}
+	messages, err := c.messagesWithFiles(ctx, &api.ListMessages{FilesOfPart: t.Id})
+	for _, m := range messages {
+		if err == nil && m.CreatedBytes > 0 {
+			err = c.SaveFiles(ctx, m.ID, dir)
+		}
+	}
+	return err
 }

@@ -24,7 +24,7 @@ type opening struct {
 
 // open gives a step its record in the farm, or prepares it to do without one.
 func (s *step) open(ctx context.Context, v *View) error {
-	q := &api.OpenStep{Id: s.task.ID, Namespaces: v.names, Messages: v.messages, Resume: s.options.Resume != nil, Details: s.mayExist}
+	q := &api.OpenStep{Id: s.task.ID, Namespaces: v.names, Messages: v.messages == withMessages, Resume: s.options.Resume != nil, Details: s.mayExist}
 	switch {
 	case s.task.Job != "":
 		return s.beginUnrecorded(ctx, v)
@@ -129,7 +129,7 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 			return err
 		}
 	}
-	if !v.messages {
+	if !v.includesMessages() {
 		r, err := s.c.conn.Do(ctx, openStepCall(q), false)
 		s.takeIDs(r.GetStep())
 		return err

@@ -69,6 +69,7 @@ type stepPart struct {
 	read          chan struct{} // closed when its reader has ended
 	mayBeLive     atomic.Bool   // a guess for hasLiveTask
 	ranAt         int64         // when an earlier call has run its task with success, or 0
+	sentNothing   bool          // as in Info; deliver sets it
 
 	// These fields need no lock. The submission uses them first, then the reader until it closes
 	// read, and then the goroutine that has called collect.
@@ -269,6 +270,7 @@ func (s *step) progress(ended int, messages Messages) {
 
 func (s *step) deliver(p *stepPart) {
 	s.times.add(p.info, s.task.Delay)
+	p.sentNothing = p.info != nil && p.info.sentNothing
 	if s.options.Result != nil {
 		s.options.Result(p.namespace, p.info, p.err)
 	}

@@ -19,10 +19,13 @@ import (
 
 // beginUnrecorded prepares a step that has no record.
 func (s *step) beginUnrecorded(ctx context.Context, v *View) error {
-	if err := s.recall(ctx, v); err != nil || !v.messages || s.options.Resume == nil {
+	if err := s.recall(ctx, v); err != nil || !v.includesMessages() || s.options.Resume == nil {
 		return err
 	}
-	return s.retryMessages(ctx)
+	if err := s.retryMessages(ctx); !v.doesWithoutMessages(err) {
+		return err
+	}
+	return nil
 }
 
 // recall compares a step with what earlier calls have done under its ID.
@@ -34,7 +37,7 @@ func (s *step) recall(ctx context.Context, v *View) error {
 		return fmt.Errorf("%w: step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", ErrConflict, s.task.ID)
 	}
 	isResumed := s.options.Resume != nil
-	if v.messages || isResumed {
+	if v.messages == withMessages || isResumed {
 		if err := s.adoptSingleTask(ctx); err != nil {
 			return err
 		}

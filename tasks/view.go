@@ -23,7 +23,7 @@ type View struct {
 	c        *Client
 	names    []string
 	stale    bool
-	messages bool   // see WithMessages
+	messages messageChoice
 	id       string // see WithID
 }
 

@@ -36,7 +36,8 @@ func TestStepsOnARealFarm(t *testing.T) {
 
 	const send = `_ = farm.Send("c1", "Take")`
 	want(0, "m-0\nm-1\nm-2\n", "", "exec", "--detach", "--id", "m", "c*", send)
-	want(1, "", "c1: message m-0/1: call: panic", "exec", "--messages", "--id", "m", "c*", send)
+	want(1, "", "c1: message m-0/1: call: panic", "exec", "--id", "m", "c*", send)
+	want(0, "", "step m", "exec", "--messages=false", "--id", "m", "c*", send)
 	want(0, "[]\n", "a message has failed (c1: ", "gather", "c*", "xs")
 	want(0, "[]\n", "farm exec --messages", "get", "c1", "xs")
 	want(0, "[]\n", "", "get", "c0", "xs")

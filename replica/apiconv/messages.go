@@ -9,6 +9,7 @@ import (
 // Limits of ListMessages.
 const (
 	maxFailedMessages = 100     // failed messages in an answer
+	maxFileMessages   = 200     // messages with files in an answer
 	maxMessageError   = 4 << 10 // bytes of the text of each error
 )
 
@@ -30,6 +31,10 @@ func listMessages(q *api.ListMessages, by string) View {
 				list.Failed = append(list.Failed, namelessFailure("the farm no longer keeps this failed message of task "+id))
 			}
 		}
+		if list.Due > 0 {
+			list.Blocked = uint64(s.MessageQueries().Blocked(q.GetOrigins()))
+		}
+		addMessagesWithFiles(list, q, s.MessageQueries(), token)
 		for _, name := range q.GetNamespaces() {
 			if s.PermitsNamespace(by, name).Code != scheduler.OK {
 				continue
@@ -42,6 +47,31 @@ func listMessages(q *api.ListMessages, by string) View {
 			addFailedMessages(list, failed, token)
 		}
 		return &api.Reply{Result: &api.Reply_Messages{Messages: list}}
+	}
+}
+
+// addMessagesWithFiles adds the messages with files for which a request asks, as far as the token sees them.
+func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries scheduler.MessageQueries, token *scheduler.Token) {
+	var found []*scheduler.TaskRecord
+	var next string
+	switch {
+	case q.GetFilesOfStep() != "":
+		found, next = queries.FilesOfStep(q.FilesOfStep, string(q.FilesFrom), maxFileMessages)
+	case q.GetFilesOfPart() != "":
+		found, next = queries.FilesOfPart(q.FilesOfPart, string(q.FilesFrom), maxFileMessages)
+	}
+	for _, t := range found {
+		if token != nil && !token.Sees(t.Scope()) {
+			continue
+		}
+		v := &api.Task{Id: t.ID, Namespace: t.Namespace, State: t.State.String(), Discarded: Task(t).Discarded}
+		if files := t.OutputFiles(); files != nil {
+			v.Files = &api.Manifest{Size: files.Size}
+		}
+		list.WithFiles = append(list.WithFiles, v)
+	}
+	if len(list.WithFiles) > 0 { // the cursor names a namespace
+		list.NextFiles = []byte(next)
 	}
 }
 

@@ -25,7 +25,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
 	v.Heard, v.FinalAnswer = t.Heard()
-	v.Source, v.SentUnordered = t.Source().String(), t.SentUnordered()
+	v.Source, v.SentUnordered, v.SentNothing = t.Source().String(), t.SentUnordered(), t.SentNothing()
 	if t.State.Final() && t.Attempt == 0 {
 		v.UnusedStart = t.NotBefore
 	}

@@ -308,7 +308,6 @@ type Session struct {
 	versions       map[string]uint64 // version of each namespace that the worker has
 	knownJobs      map[string]bool   // jobs whose description the worker has
 	groups         sentGroups
-	loopArgs       loopArgs
 	idleDrafts     []*api.DraftName  // the worker's question, until Review has answered it
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
 	began          map[string]uint32 // attempts in assigned that the worker has begun
@@ -575,7 +574,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		}
 		a.Step.MayRepeat, a.Step.FallsBack = d.Cell != nil, d.FallsBack
 		a.Step.SurvivesDrain = d.Stretch != 0
-		a.Work = x.loopArgs.lend(d.Lender, a.Work)
+		if len(d.Lent) > 0 {
+			a.Work = slices.Concat(d.Lent, a.Work)
+		}
 	}
 	if w := s.Worker(x.worker); w != nil && a.Step.GetStretch() == 0 {
 		guestSlots, stretchSlots := w.Allowance(t, s.Namespace(t.Home()))

@@ -20,6 +20,10 @@ const (
 	MaxUndelivered = 20_000
 	// MaxUndeliveredBytes is their greatest size together, without attached arguments.
 	MaxUndeliveredBytes = 4 << 20
+	// MaxReceived is the greatest number of messages to one namespace in one wave, and MaxSent that of all its
+	// messages. The log has the same limits for a namespace and a queue.
+	MaxReceived = 100_000
+	MaxSent     = 1_000_000
 	// MaxLetters is the greatest number of letters, or of notes, in one batch or answer.
 	MaxLetters = 1 << 20
 )
@@ -101,7 +105,7 @@ type Exit byte
 // Reasons to end a sprint.
 const (
 	NoExit Exit = iota
-	// AfterRound asks for a store: a part has created files, or the drafts have no room to grow, or the worker will stop.
+	// AfterRound asks for a store: a call has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
 	// FullWave means that the answer would exceed Batch.Room, or that the letters which stay on the worker
 	// are too large. With this reason and all later ones, the sprint ends after the present wave, and the

@@ -163,7 +163,7 @@ func (n *Node) Clusters() []string {
 
 // Done returns a reply with a task that has succeeded.
 func Done(id string) *api.Reply {
-	return &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: id, State: "succeeded", Value: []byte("1"), Type: "int"}}}
+	return &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: id, State: "succeeded", Value: []byte("1"), Type: "int", SentNothing: true}}}
 }
 
 // Failure returns a reply with an error.

@@ -319,7 +319,8 @@ func (x *execution) contents() workdir.Contents {
 
 // prepare gives the attempt a process with a prepared folder.
 func (x *execution) prepare() (err error) {
-	forOneCall := x.attached.Input != nil || x.attempt.Work.KeepFiles
+	expectsFiles := x.attempt.Work.KeepFiles && !x.attempt.IsLetter() // few letters create any
+	forOneCall := x.attached.Input != nil || expectsFiles
 	x.request.Folder = protocol.FolderPrepared
 	if forOneCall {
 		x.request.Folder = protocol.FolderForOneCall

@@ -36,7 +36,7 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	} else {
 		report = a.Seal(r, f)
 	}
-	if a.KeepsFiles(report) {
+	if a.KeepsFiles(report) && !x.process.tidy {
 		if err := a.Collect(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report); err != nil {
 			return attempts.Report{}, err
 		}

@@ -89,7 +89,13 @@ func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Fold
 	if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
 		return err
 	}
-	if err := dir.WithSpace(ctx, f, func() error { return f.Collect(ctx, report, r.collection()) }); err != nil {
+	how := r.collection()
+	how.Parked = r.IsLetter()
+	if how.Parked && report.Release != nil { // the next letters may wait for this memory
+		report.Release()
+		report.Release, r.Reserved = nil, 0
+	}
+	if err := dir.WithSpace(ctx, f, func() error { return f.Collect(ctx, report, how) }); err != nil {
 		return r.CheckFolder(f, err)
 	}
 	err := r.CheckFolder(f, nil)

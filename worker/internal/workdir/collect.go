@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -31,7 +30,9 @@ type output struct {
 type Collection struct {
 	Large bool // the files can have more than bundle.MaxSmallBytes
 	Ended bool // the call has no process any more, so its files need no copy
-	Named bool // the report gets Outcome.FileNames
+	Named bool // the report gets Outcome.FileNames and FileEntries
+	// Parked means that further calls come before the upload. The bundle then takes no space of the spools, for which they would wait.
+	Parked bool
 }
 
 // Collect adds the files that the call has created or changed to its report. The folder is free
@@ -42,7 +43,10 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report, how Collection
 		return err
 	}
 	if how.Named {
-		r.Outcome.FileNames = hashOfNames(c.index.Entries())
+		r.Outcome.FileNames, r.FileEntries = bundle.HashOfNames(c.index.Entries()), c.index.Entries()
+	}
+	if how.Parked {
+		return c.park(r)
 	}
 	if c.index.Size() > memoryBytes {
 		return c.spool(r)
@@ -53,15 +57,6 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report, how Collection
 	}
 	r.Files = io.NewSectionReader(bytes.NewReader(b.Bytes()), 0, c.index.Size())
 	return nil
-}
-
-// hashOfNames lets a loop recognize a bundle that replaces all files of an earlier one.
-func hashOfNames(entries []bundle.Entry) []byte {
-	h := sha256.New()
-	for _, e := range entries {
-		fmt.Fprintf(h, "%t %q\n", e.Kind == bundle.Folder, e.Name)
-	}
-	return h.Sum(nil)[:16]
 }
 
 // Created describes the regular files that calls have created or changed.

@@ -113,7 +113,7 @@ var mainFlags = []flagText{
 	{singleTasks, "timeout", "stop an attempt that takes longer than TIME"},
 	{"submit", "detach", "print the ID of the task instead of waiting"},
 
-	{"exec", "messages", "also wait for the messages that the code sends"},
+	{"exec", "messages", "also wait for the messages of the code; a group does so by default"},
 	{"exec", "rounds", "let the farm repeat the step N times"},
 	{"exec", "timeout", "give up after TIME, and let a cell run that long"},
 	{"exec", "retries", "retry a failed task up to N times"},
@@ -121,7 +121,7 @@ var mainFlags = []flagText{
 
 	{"call", "id", "name the call, so that a repetition has no effect"},
 	{"call", "read", "only read, without waiting for other calls"},
-	{"call", "messages", "also wait for the messages that the method sends"},
+	{"call", "messages", "also wait for the method's messages; a group does so by default"},
 	{"call", "detach", "print the ID of the task instead of waiting"},
 
 	{"deploy", "ns", "serve PATTERN or PATTERN=TYPE; may be repeated"},

@@ -111,6 +111,9 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	}
 	report.Notices = news.Untold(report.Notices)
 	s.showNotices(report)
+	if t.KeepFailedFiles {
+		s.saveFilesOfFailedMessages(ctx, report)
+	}
 	var ofFiles error
 	if !o.detach {
 		ofFiles = folder.finish(ctx, report.Loop, s.lastParts)

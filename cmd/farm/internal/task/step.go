@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,13 +17,15 @@ import (
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/command/argv"
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
 // stepOptions are the options that "farm exec" and "farm submit" share.
 type stepOptions struct {
 	messages   bool
-	rounds     int // 0 for a plain step
+	partsOnly  bool // --messages=false
+	rounds     int  // 0 for a plain step
 	storeEvery time.Duration
 	resume     string
 	detach     bool
@@ -44,7 +47,8 @@ type writtenFlag struct {
 func (o *stepOptions) stepFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "messages", Destination: &o.messages,
-			Usage: "also wait for the messages that the code sends, and for their messages, and fail if one of them fails. Timers do not count"},
+			Usage: "wait for the messages that the code sends, and for their messages, and fail if one of them fails. Timers do not count. " +
+				"This is the default in several namespaces, where --messages=false waits only for the code itself"},
 		&cli.StringFlag{Name: "resume", Destination: &o.resume,
 			Usage: "complete the step with this --id in `NAMESPACES`, or with {} only its messages. A step that fails prints the whole command"},
 		&cli.GenericFlag{Name: "rounds", Value: cmdline.Setter(o.setRounds),
@@ -62,6 +66,7 @@ func (o *stepOptions) read(c *cli.Context) error {
 		return cmdline.UsageErrorf("%s: --store-every needs --rounds", c.Command.Name)
 	}
 	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.partsOnly = c.IsSet("messages") && !o.messages
 	o.verb, o.args = c.Command.Name, c.Args().Slice()
 	words := c.Lineage()[1].Args().Tail()
 	words = words[:len(words)-len(o.args)]
@@ -125,6 +130,8 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	}
 	if o.messages && o.rounds == 0 {
 		group = group.WithMessages()
+	} else if o.partsOnly {
+		group = group.WithoutMessages()
 	}
 	resumed, err := view.Resumed(ctx, conn.Client, o.resume)
 	if err != nil {
@@ -145,7 +152,11 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	line.Store(new(""))
 	bar := a.io.Progress(func() string { return *line.Load() })
 	cmdline.NeedsCleanup(ctx)
-	report, err := group.Step(ctx, t, tasks.StepOptions{
+	tell := func(text string) {
+		defer bar.Pause()()
+		a.io.Message("%s", text)
+	}
+	report, err := group.Step(remark.To(ctx, tell), t, tasks.StepOptions{
 		Detach: o.detach,
 		Cancel: !o.detach,
 		Resume: resumed,
@@ -165,6 +176,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 		return err
 	}
 	out.showNotices(report)
+	ofFiles := out.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
 	if o.detach {
 		a.farm.WarnLocalFarmStops(conn)
 	}
@@ -180,7 +192,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	case len(report.Messages.Failed) > 0:
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, report.Messages.Failed[0])
 	}
-	return err
+	return cmp.Or(err, ofFiles)
 }
 
 func (s *stepOutput) showNotices(report *tasks.StepReport) {

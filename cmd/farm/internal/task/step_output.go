@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
 
@@ -34,6 +33,8 @@ type stepOutput struct {
 
 	// lastParts is nil in a plain step. In a loop, it receives the facts about the files of successful parts.
 	lastParts map[string]*tasks.Info
+	// withoutFiles has the successful parts of a plain step that have left nothing for --out-dir.
+	withoutFiles []*tasks.Info
 
 	typos       errgroup.Group
 	failed      []error
@@ -78,12 +79,9 @@ func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err e
 
 // showTask shows a finished task, and writes its files.
 func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) error {
-	o, prefix, outDir := s.options, "", s.options.outDir
+	o, prefix, outDir := s.options, "", s.folderOf(ns)
 	if s.labelled {
 		prefix = ns + ": "
-	}
-	if s.labelled && outDir != "" {
-		outDir = filepath.Join(outDir, ns)
 	}
 	if !o.json {
 		console.Prefixed(s.io.Out, prefix, info.Stdout)
@@ -109,6 +107,10 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 	s.warnOfHiddenFields(ns, info)
 	if s.lastParts != nil {
 		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded}
+		return nil
+	}
+	if outDir != "" && createdNothing(info) { // a message can still create files here
+		s.withoutFiles = append(s.withoutFiles, &tasks.Info{ID: info.ID, Namespace: ns})
 		return nil
 	}
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)

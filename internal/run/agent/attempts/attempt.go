@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 	"farm/internal/work/wave"
 )
 
@@ -115,6 +116,8 @@ type Report struct {
 	// sets Complete.Files. It must stay readable until Release.
 	Files   *io.SectionReader
 	Release func() // called when the report is no longer needed; can be nil
+
+	FileEntries []bundle.Entry // of Files; only in a step
 
 	// In a stretch, an executor with processes names the one in which a successful attempt has run.
 	// Kept means that this process has not encoded the changes, see Attempt.MayKeep.

@@ -21,6 +21,8 @@ import (
 //	sprintwave.go    the leader's batches, and the answers
 //	sprintcall.go    the calls of a member
 //	sprintletter.go  which messages can pass outside the log
+//	sprintflood.go   the limits on the letters of a wave
+//	sprintfiles.go   the files of letters
 //	sprintnote.go    output and values for the journal
 //	sprintreport.go  the task that brings the last round back into the log
 
@@ -56,6 +58,8 @@ type sprint struct {
 	localBytes int
 	lastLocal  wave.Letter
 
+	sent sentCounts // by the members on this worker, in the last wave
+
 	// These lists are empty between two uses. They only save allocations.
 	outgoing []wave.Letter   // for answerIfDone
 	senders  [][]wave.Letter // for deliver
@@ -76,7 +80,8 @@ type member struct {
 	usage    api.Usage
 
 	// These fields describe the present round.
-	report Report // of the part, or of the call that has failed
+	report Report   // of the part, or of the call that has failed
+	files  []Report // of the letters that have created files
 	failed bool
 	voted  bool
 
@@ -210,6 +215,7 @@ func (t *Tracker) leaveSprint(m *member) {
 	s := m.sprint
 	m.ns.sprinter = nil
 	m.report.release()
+	releaseAll(m.files)
 	i := slices.Index(s.members, m)
 	s.members = slices.Delete(s.members, i, i+1)
 	if len(s.members) == 0 {

@@ -734,7 +734,7 @@ func TestPatternsOfCalls(t *testing.T) {
 	args := map[string]string{"n": "1"}
 	p := patternsOf(in, &api.Work{Source: "part", Args: args, KeepFiles: true})
 	want := &api.Assign{Task: in.Task, Timeout: 9, Grants: in.Grants, Attached: &api.Attachments{Shared: files}, Step: &api.StepPlace{Position: 3}}
-	if !proto.Equal(p.message, want) || !proto.Equal(p.messageWork, &api.Work{IsMessage: true, Args: args}) {
+	if !proto.Equal(p.message, want) || !proto.Equal(p.messageWork, &api.Work{IsMessage: true, Args: args, KeepFiles: true}) {
 		t.Errorf("a letter has %v and %v", p.message, p.messageWork)
 	}
 	if p.part.Attached.Input != files || p.part.Load != nil || p.partID(7) != "heat/r7-3-15" {

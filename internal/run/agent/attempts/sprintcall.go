@@ -45,6 +45,7 @@ func patternsOf(in *api.Assign, work *api.Work) patterns {
 	p := patterns{part: in, message: message, partWork: work, loop: loop + "/"}
 	p.afterRound, p.beforeLetter = "-"+position+"-"+sprint, p.loop+"m"+sprint+"-"+position+"-"
 	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
+	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
 	place.OpensSprint = 0
 	return p
 }
@@ -91,6 +92,9 @@ func (l *sprints) takeCall(m *member) {
 	l.calls--
 }
 
+// IsLetter reports whether the attempt delivers letters of a sprint.
+func (a *Attempt) IsLetter() bool { return a.FurtherTask != nil }
+
 // callerOf returns the member whose present call an attempt is, or nil.
 func callerOf(a *Attempt) *member {
 	if !a.InSprint || a.Namespace.sprinter == nil || a.Namespace.sprinter.call != a {
@@ -131,6 +135,9 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 	if r.Files == nil && r.Release != nil { // the next calls may wait for this memory
 		r.Release()
 		r.Release = nil
+	}
+	if r.Ending == api.Ending_SUCCESS && len(r.Submits) > 0 {
+		s.refuseFlood(&r)
 	}
 	m.record(a, r)
 	if m.begun < len(m.inbox) && !m.failed {
@@ -176,6 +183,7 @@ func (m *member) record(a *Attempt, r Report) {
 	if !isPart {
 		m.followRemovals(r.Complete)
 		m.report.addEffects(r.Complete)
+		m.keepFiles(&r)
 		r.release()
 		return
 	}

@@ -121,6 +121,7 @@ func sizeOfSubtasks(list []*api.Submit) (size int) {
 // takeReport returns the report of a reporting task, and takes its namespace out of the sprint.
 func (t *Tracker) takeReport(a *Attempt) Report {
 	m := a.Namespace.sprinter
+	m.joinFiles()
 	r := m.report
 	m.report = Report{}
 	t.leaveSprint(m)

@@ -131,6 +131,7 @@ func (s *sprint) deliver(remote []wave.Letter) {
 // forgetWave drops what the last wave has sent and printed, because a later wave has begun.
 func (s *sprint) forgetWave() {
 	s.local, s.localBytes, s.lastLocal = 0, 0, wave.Letter{}
+	s.sent.reset()
 	for _, m := range s.members {
 		m.sent, m.letters, m.notes = emptied(m.sent), emptied(m.letters), notes{}
 	}

@@ -223,11 +223,12 @@ func TestStepOfANotebook(t *testing.T) {
 	tier.Nightly(t)
 	c := open(t)
 	c.run("%%px st{0..2}\nimport \"farm\"\nn, d, xs := 0, 0, []int{}\nfunc Take() { xs = append(xs, 6/d) }")
-	c.fails("%%px --messages --id st\nn++\n_ = farm.Send(\"st1\", \"Take\")", "st1: message st-0/1: call: panic", "changed: st{0..2}",
-		"%%px --messages --id st --resume {} st{0..2}")
-	c.run("%gather xs", "a message has failed", "%%px --messages")
+	c.fails("%%px --id st\nn++\n_ = farm.Send(\"st1\", \"Take\")", "st1: message st-0/1: call: panic", "changed: st{0..2}",
+		"%%px --id st --resume {} st{0..2}")
+	c.run("%gather xs", "a message has failed")
+	c.run("%%px --messages=false --id st\nn++\n_ = farm.Send(\"st1\", \"Take\")")
 	c.run("%%px\nd = 2")
-	c.run("%%px --messages --id st --resume {} st{0..2}\nn++")
+	c.run("%%px --id st --resume {} st{0..2}\nn++")
 	c.run("%%px\n10*n + len(xs)", "[st0] 10", "[st1] 13")
 	c.run("%%px --cpus 1 --memory 300MiB\nfarm.Memory() >> 20", "[st0] 300")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 // pxOptions are the flags of %%px.
 type pxOptions struct {
 	messages      bool
+	partsOnly     bool // --messages=false
 	detach        bool // only with rounds
 	id, resume    string
 	retries, cpus int
@@ -29,7 +31,11 @@ type pxOptions struct {
 }
 
 func pxFlags(f *flag.FlagSet, o *magicOptions) {
-	f.BoolVar(&o.px.messages, "messages", false, "")
+	f.BoolFunc("messages", "", func(text string) (err error) {
+		o.px.messages, err = strconv.ParseBool(text)
+		o.px.partsOnly = !o.px.messages
+		return err
+	})
 	f.BoolVar(&o.px.detach, "detach", false, "")
 	f.StringVar(&o.px.id, "id", "", "")
 	f.StringVar(&o.px.resume, "resume", "", "")
@@ -76,6 +82,8 @@ func (r *run) parallel(s step) error {
 	group := r.conn.View(targets...)
 	if o.messages {
 		group = group.WithMessages()
+	} else if o.partsOnly {
+		group = group.WithoutMessages()
 	}
 	bar := r.out.progressBar()
 	defer bar.remove()
@@ -176,6 +184,8 @@ func (o pxOptions) firstLine(report *tasks.StepReport) string {
 	line := "%%px"
 	if o.messages {
 		line += " --messages"
+	} else if o.partsOnly {
+		line += " --messages=false"
 	}
 	if o.rounds > 0 {
 		line += fmt.Sprint(" --rounds ", o.rounds)

@@ -99,7 +99,7 @@ func MessageProgress(due, failed int) string {
 }
 
 // MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or with due or failed messages, or "".
-// The line suggests the given command for running steps. The warning is only advice, so the
+// For one namespace, the line suggests the given command for running steps. The warning is only advice, so the
 // function fails only if the farm does not answer.
 func MessageWarning(ctx context.Context, v *tasks.View, command string) (string, error) {
 	m, err := v.Messages(ctx)
@@ -126,5 +126,9 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 	if m.Due+len(m.Failed) == 0 {
 		return "warning: " + facts[0] + ", whose values can be from before that step", nil
 	}
-	return fmt.Sprintf(`warning: %s; with "%s --messages", a step waits for its messages and reports their errors`, strings.Join(facts, ", and "), command), nil
+	warning := "warning: " + strings.Join(facts, ", and ")
+	if len(v.Names()) > 1 { // the steps of a group wait without the flag
+		return warning, nil
+	}
+	return fmt.Sprintf(`%s; with "%s --messages", a step in one namespace waits for its messages and reports their errors`, warning, command), nil
 }

@@ -1,0 +1,57 @@
+package attempts
+
+import (
+	"bytes"
+	"slices"
+
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/wave"
+)
+
+// A report has one bundle, but the part of a member and each of its letters can create files. Files end
+// the sprint with their round, and the reporting task then gets one bundle with the last file of each name.
+
+// keepFiles takes the files from the report of a letter, if it has any.
+func (m *member) keepFiles(r *Report) {
+	if r.Files == nil {
+		return
+	}
+	last := len(m.files) - 1
+	if last >= 0 && bytes.Equal(m.files[last].Outcome.GetFileNames(), r.Outcome.GetFileNames()) { // it replaces all of them
+		m.files[last].release()
+		m.files = m.files[:last]
+	}
+	m.files = append(m.files, Report{Complete: r.Complete, Files: r.Files, FileEntries: r.FileEntries, Release: r.Release})
+	r.Release = nil
+	m.sprint.exitWith(wave.AfterRound)
+}
+
+// joinFiles adds the files of the letters to the report of a member that has not failed. The member fails if
+// they do not fit into a bundle.
+func (m *member) joinFiles() {
+	if m.failed || len(m.files) == 0 {
+		return
+	}
+	r := &m.report
+	all := slices.Insert(m.files, 0, *r)
+	m.files, r.Release = nil, func() { releaseAll(all) }
+	var layers []bundle.Layer
+	for _, x := range all {
+		if x.Files != nil {
+			layers = append(layers, bundle.Layer{Entries: x.FileEntries, Bundle: x.Files})
+		}
+	}
+	joined, err := bundle.Overlay(layers)
+	if err != nil {
+		r.failAtLimit("cannot keep the files of the round: " + err.Error())
+		m.failed = true
+		return
+	}
+	r.Files, r.Outcome.FileNames = joined.Bundle, bundle.HashOfNames(joined.Entries)
+}
+
+func releaseAll(reports []Report) {
+	for i := range reports {
+		reports[i].release()
+	}
+}

@@ -1,0 +1,177 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/work/wave"
+)
+
+func encodedWork(t *testing.T, w *api.Work) []byte {
+	b, err := proto.Marshal(w)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// lentIn returns the fields that the first task of a namespace, which must be a message, gets from its step.
+func (s *scene) lentIn(namespace string) *api.Work {
+	s.t.Helper()
+	s.reload()
+	message, w := s.state.Head(namespace), &api.Work{}
+	if message == nil || message.isPart() {
+		s.t.Fatalf("the first task of %s is %+v", namespace, message)
+	}
+	if err := proto.Unmarshal(s.state.DraftOf(message).Lent, w); err != nil {
+		s.t.Fatal(err)
+	}
+	return w
+}
+
+func TestLoopLendsItsArgumentsAndKeepsFiles(t *testing.T) {
+	forEachCase(t, map[string]int64{"ordinary rounds": 0, "stretches": interval}, func(t *testing.T, s *stretchScene, every int64) {
+		args := map[string]string{"dt": "1", "n": "2"}
+		c := loopOf(9, false)
+		c.StoreEvery, c.Task.Body = every, encodedWork(t, &api.Work{Source: "part", Args: args, KeepFiles: true, KeepFailedFiles: true})
+		s.do(c)
+		s.runToRound(3)
+		s.runIn(trio...)
+		keeps := s.state.Level >= lentToMessages
+		if got := s.lentIn("c0"); !proto.Equal(got, &api.Work{Args: args, KeepFiles: keeps, KeepFailedFiles: keeps}) {
+			t.Errorf("the message gets %v", got)
+		}
+	})
+}
+
+func TestPlainStepLendsItsArguments(t *testing.T) {
+	type args = map[string]string
+	common := args{"a": "1", "b": "2", "c": "3", "d": "4"}
+	for name, c := range map[string]struct {
+		level        uint64
+		first, other args // of the part in c0, and of the others
+		want         args // in c1
+	}{
+		"equal parts":      {level: lentToMessages, first: common, other: common, want: common},
+		"different parts":  {level: lentToMessages, first: args{"rank": "0"}, other: args{"rank": "1"}, want: args{"rank": "1"}},
+		"only later parts": {level: lentToMessages, other: common, want: common},
+		"only the first":   {level: lentToMessages, first: common},
+		"an earlier level": {level: lentToMessages - 1, first: common, other: common},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStretchSceneOfLevel(t, c.level).scene
+			s.do(&OpenStep{ID: "a", Group: trio})
+			for i, args := range []args{c.first, c.other, c.other} {
+				s.do(&Submit{ID: fmt.Sprint("a-", i), Step: "a", Namespace: trio[i], Kind: Run, Body: encodedWork(t, &api.Work{Args: args})})
+			}
+			s.do(s.logReport("a-0", "c1", "outside"))
+			s.do(s.logReport("a-1"))
+			if got := s.lentIn("c1").Args; !maps.Equal(got, c.want) {
+				t.Errorf("the message gets %v, want %v", got, c.want)
+			}
+			if got := s.lentIn("outside").Args; got != nil {
+				t.Errorf("a receiver outside the group gets %v", got)
+			}
+		})
+	}
+}
+
+func TestLoanOutlastsThePartsAndFollowsAResumption(t *testing.T) {
+	s := newStretchSceneOfLevel(t, lentToMessages).scene
+	body := func(k string) []byte { return encodedWork(t, &api.Work{Args: map[string]string{"k": k}}) }
+	s.do(&OpenStep{ID: "a", Group: trio[:1]})
+	s.do(&Submit{ID: "a-0", Step: "a", Namespace: "c0", Kind: Run, Body: body("first")})
+	s.do(s.logReport("a-0", "c0"))
+	s.do(&PurgeTask{ID: "a-0"})
+	if got := s.lentIn("c0").Args["k"]; got != "first" {
+		t.Errorf("the message gets %q", got)
+	}
+	s.end(s.state.Head("c0").ID, Permanent)
+	s.do(&OpenStep{ID: "a", Group: trio[:1], Resume: true, Task: &Submit{Kind: Run, Body: body("second")}})
+	if got := s.lentIn("c0").Args["k"]; got != "second" {
+		t.Errorf("the resumed message gets %q", got)
+	}
+}
+
+func TestLoopWithFilesAvoidsSprintsOnEarlierWorkers(t *testing.T) {
+	for _, keepsFiles := range []bool{false, true} {
+		s := newStretchSceneOfLevel(t, lentToMessages)
+		c := stretchedLoop(9, false)
+		c.Task.Body = encodedWork(t, &api.Work{KeepFiles: keepsFiles})
+		s.do(c)
+		x, w := s.state.steps.open["l"], *s.state.workers.get("w")
+		if x.mayLoseLetterFiles([]*Worker{&w}, s.state.Level) {
+			t.Error("a worker of this release would lose files")
+		}
+		w.Node, w.Has = "", slices.DeleteFunc(slices.Clone(w.Has), func(has string) bool { return has == fmt.Sprint("level:", lentToMessages) })
+		if got := x.mayLoseLetterFiles([]*Worker{&w}, s.state.Level); got != keepsFiles {
+			t.Errorf("with keepsFiles=%t, an earlier worker would lose files: %t", keepsFiles, got)
+		}
+	}
+}
+
+func TestStepListsTheMessagesWithFiles(t *testing.T) {
+	for level, want := range map[uint64]string{lentToMessages - 1: "[]", lentToMessages: "[c0 c1 c1]"} {
+		s := newStretchSceneOfLevel(t, level).scene
+		s.do(&OpenStep{ID: "a", Group: trio[:2]})
+		s.part("a", 0)
+		s.part("a", 1)
+		s.do(s.logReport("a-0", "c1", "outside"))
+		s.do(s.logReport("a-1", "c0", "c1"))
+		for len(s.heads()) > 0 {
+			s.do(s.reportWith(&api.Outcome{Discarded: "frame"}, ""))
+		}
+		s.reload()
+		var receivers []string
+		q := s.state.MessageQueries()
+		for cursor, isFirst := "", true; isFirst || cursor != ""; isFirst = false {
+			var page []*TaskRecord
+			page, cursor = q.FilesOfStep("a", cursor, 2)
+			for _, m := range page {
+				receivers = append(receivers, m.Namespace)
+			}
+		}
+		if got := fmt.Sprint(receivers); got != want {
+			t.Errorf("at level %d, the receivers are %s, want %s", level, got, want)
+		}
+		if list, _ := q.FilesOfPart("a-1", "", 9); len(list) != strings.Count(want, "c1") {
+			t.Errorf("at level %d, c1 has %d messages with files", level, len(list))
+		}
+		s.state.Advance(s.state.Clock + Retention + 120*second)
+		s.state.rec.Scan("gf/", "", func(key string, _ []byte) bool {
+			t.Errorf("record %q has outlived its message", key)
+			return true
+		})
+	}
+}
+
+func TestWithheldMessagesCountForTheirReceiver(t *testing.T) {
+	if MaxNamespaceQueue != wave.MaxReceived || MaxLive != wave.MaxSent {
+		t.Error("the workers have other limits")
+	}
+	for level, want := range map[uint64]TaskState{countedWaves - 1: Succeeded, countedWaves: Failed} {
+		s := newStretchSceneOfLevel(t, level).scene
+		s.do(loopOf(1, false))
+		parts := s.heads()
+		s.do(s.logReport(parts[0].ID, "outside"))
+		s.reload()
+		if got := s.state.steps.withheldFor["outside"]; got != 1 {
+			t.Fatalf("%d messages are withheld", got)
+		}
+		s.state.steps.withheldFor["outside"] += MaxNamespaceQueue - 2
+		s.do(s.logReport(parts[1].ID, "outside"))
+		s.wantState(parts[1].ID, Succeeded)
+		s.state.Step(s.logReport(parts[2].ID, "outside"))
+		s.wantState(parts[2].ID, want)
+
+		s.do(&Submit{ID: "other", Namespace: "other", Kind: Run})
+		s.do(s.logReport("other", "outside"))
+		s.wantState("other", Succeeded)
+	}
+}
