@@ -19765,11 +19765,14 @@ func (x *OpenStep) GetStoreEvery() int64 {
 
 // ChangeStep changes a step.
 type ChangeStep struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Change        ChangeStep_Change      `protobuf:"varint,2,opt,name=change,proto3,enum=farm.v1.ChangeStep_Change" json:"change,omitempty"`
-	Journal       []byte                 `protobuf:"bytes,60,opt,name=journal,proto3" json:"journal,omitempty"`                          // for RECEIVE: LoopJournal.id
-	NextBundle    uint64                 `protobuf:"varint,61,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"` // for RECEIVE: the client has all bundles below this number
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Change     ChangeStep_Change      `protobuf:"varint,2,opt,name=change,proto3,enum=farm.v1.ChangeStep_Change" json:"change,omitempty"`
+	Journal    []byte                 `protobuf:"bytes,60,opt,name=journal,proto3" json:"journal,omitempty"`                          // for RECEIVE: LoopJournal.id
+	NextBundle uint64                 `protobuf:"varint,61,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"` // for RECEIVE: the client has all bundles below this number
+	// For STOP, from feature level 12 on: the loop also gives up its present round, unless that is below this
+	// one. So a repeated request does not cut the earlier rounds that the loop then computes again.
+	CutRound      uint64 `protobuf:"varint,150,opt,name=cut_round,json=cutRound,proto3" json:"cut_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19828,6 +19831,13 @@ func (x *ChangeStep) GetJournal() []byte {
 func (x *ChangeStep) GetNextBundle() uint64 {
 	if x != nil {
 		return x.NextBundle
+	}
+	return 0
+}
+
+func (x *ChangeStep) GetCutRound() uint64 {
+	if x != nil {
+		return x.CutRound
 	}
 	return 0
 }
@@ -20327,13 +20337,15 @@ type Step struct {
 	RemovedMessages uint64 `protobuf:"varint,14,opt,name=removed_messages,json=removedMessages,proto3" json:"removed_messages,omitempty"` // it restores their senders
 	KeptMessages    uint64 `protobuf:"varint,15,opt,name=kept_messages,json=keptMessages,proto3" json:"kept_messages,omitempty"`
 	// Of a loop.
-	State    string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
-	Rounds   uint64 `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
-	Done     uint64 `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
-	Stopping bool   `protobuf:"varint,10,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	Agreed   bool   `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`  // all namespaces have voted to stop
-	Problem  string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // the reason why it does not continue, or empty
-	Work     string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`       // the beginning of its code, or its method
+	State     string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
+	Rounds    uint64 `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	Done      uint64 `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
+	Stopping  bool   `protobuf:"varint,10,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Agreed    bool   `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`                         // all namespaces have voted to stop
+	Problem   string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                        // the reason why it does not continue, or empty
+	Work      string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`                              // the beginning of its code, or its method
+	Cutting   bool   `protobuf:"varint,150,opt,name=cutting,proto3" json:"cutting,omitempty"`                      // it gives up its present round
+	RoundTime int64  `protobuf:"varint,151,opt,name=round_time,json=roundTime,proto3" json:"round_time,omitempty"` // duration of its recent rounds; 0 if it is unknown
 	// Of a loop. The field done counts only stored rounds.
 	StoreEvery         int64  `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"`                           // the interval; 0 if each task stores
 	HasDefaultInterval bool   `protobuf:"varint,39,opt,name=has_default_interval,json=hasDefaultInterval,proto3" json:"has_default_interval,omitempty"` // OpenStep.store_every was 0
@@ -20507,6 +20519,20 @@ func (x *Step) GetWork() string {
 		return x.Work
 	}
 	return ""
+}
+
+func (x *Step) GetCutting() bool {
+	if x != nil {
+		return x.Cutting
+	}
+	return false
+}
+
+func (x *Step) GetRoundTime() int64 {
+	if x != nil {
+		return x.RoundTime
+	}
+	return 0
 }
 
 func (x *Step) GetStoreEvery() int64 {
@@ -22552,14 +22578,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
-	"storeEvery\"\x82\x02\n" +
+	"storeEvery\"\xa0\x02\n" +
 	"\n" +
 	"ChangeStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\x12\x18\n" +
 	"\ajournal\x18< \x01(\fR\ajournal\x12\x1f\n" +
 	"\vnext_bundle\x18= \x01(\x04R\n" +
-	"nextBundle\"u\n" +
+	"nextBundle\x12\x1c\n" +
+	"\tcut_round\x18\x96\x01 \x01(\x04R\bcutRound\"u\n" +
 	"\x06Change\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04SEAL\x10\x01\x12\b\n" +
@@ -22618,7 +22645,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xa4\f\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xdf\f\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -22635,7 +22662,10 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\bR\bstopping\x12\x16\n" +
 	"\x06agreed\x18\v \x01(\bR\x06agreed\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\x12\x12\n" +
-	"\x04work\x18\r \x01(\tR\x04work\x12\x1f\n" +
+	"\x04work\x18\r \x01(\tR\x04work\x12\x19\n" +
+	"\acutting\x18\x96\x01 \x01(\bR\acutting\x12\x1e\n" +
+	"\n" +
+	"round_time\x18\x97\x01 \x01(\x03R\troundTime\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
 	"storeEvery\x120\n" +
 	"\x14has_default_interval\x18' \x01(\bR\x12hasDefaultInterval\x12#\n" +

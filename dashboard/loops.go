@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,17 +26,65 @@ const (
 )
 
 type loopData struct {
-	*tasks.Loop
+	loopRow
 	Chart, NarrowChart template.HTML // empty unless the value is a number
 	rate               float64       // rounds per second; 0 if it is unknown
 	Output             string
 	Failures           []loopFailure
+	GoneTask           string // the task for which the user has asked, or empty
+}
+
+// loopRow is a loop in a list.
+type loopRow struct{ *tasks.Loop }
+
+// Look returns the state for a badge. A loop that farm calls cancelled can continue.
+func (l loopRow) Look() string {
+	switch {
+	case l.State == tasks.Cancelled:
+		return "stopped"
+	case l.Stopping:
+		return "stopping"
+	}
+	return string(l.State)
+}
+
+// Run returns the number of rounds that have run, whether they are stored or not.
+func (l loopRow) Run() int { return max(l.Done, l.RunningRound-1) }
+
+// unfinishedLoops returns the loops that run, have failed or are stopped, the oldest first.
+func unfinishedLoops(ctx context.Context, v *visit) ([]loopRow, error) {
+	loops, err := cached(ctx, v.account, "loops", briefly, v.client.Loops)
+	return loopRows(loops), err
+}
+
+func loopRows(loops []*tasks.Loop) []loopRow {
+	rows := make([]loopRow, len(loops))
+	for i, l := range loops {
+		rows[i] = loopRow{l}
+	}
+	return rows
+}
+
+// loopsPage lists the unfinished loops, and then the finished ones, the most recent first.
+func loopsPage(ctx context.Context, v *visit) (*screen, error) {
+	rows, err := unfinishedLoops(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	loops, err := cached(ctx, v.account, "finished loops", briefly, v.client.FinishedLoops)
+	if err != nil {
+		return nil, err
+	}
+	isListed := func(l loopRow) bool { // the two answers are from different moments
+		return slices.ContainsFunc(rows, func(other loopRow) bool { return other.ID == l.ID })
+	}
+	finished := slices.DeleteFunc(loopRows(loops), isListed)
+	slices.SortStableFunc(finished, func(a, b loopRow) int { return b.Changed.Compare(a.Changed) })
+	list, err := pageOf(v, "loops", append(rows, finished...))
+	return &screen{Title: "Loops", Command: "farm status", Every: normalPace, Data: list}, err
 }
 
 type loopFailure struct{ Namespace, Error string }
-
-// Run returns the number of rounds that have run, whether they are stored or not.
-func (d *loopData) Run() int { return max(d.Done, d.RunningRound-1) }
 
 // loopRate is a rate in the unit that suits it.
 type loopRate struct{ Number, Unit string }
@@ -63,12 +112,19 @@ func (d *loopData) Remaining() time.Duration {
 // Group returns the first namespaces.
 func (d *loopData) Group() []string { return d.Namespaces[:min(len(d.Namespaces), maxNamespaces)] }
 
+// loopPage shows the loop with an ID. It also takes the ID of one of its tasks, which begins with that
+// of the loop, because a loop keeps only the tasks of its newest round.
 func loopPage(ctx context.Context, v *visit) (*screen, error) {
-	l, err := v.client.Loop(ctx, strings.TrimSpace(v.arg("id")))
+	id := strings.TrimSpace(v.arg("id"))
+	loop, _, isTask := strings.Cut(id, "/")
+	l, err := v.client.Loop(ctx, loop)
 	if err != nil {
 		return nil, err
 	}
-	d := &loopData{Loop: l}
+	d := &loopData{loopRow: loopRow{l}}
+	if isTask {
+		d.GoneTask = clip(id, maxLine)
+	}
 	d.rate = v.paces.rate(d, time.Now())
 	for _, failed := range l.Failed[:min(len(l.Failed), maxLoopFailures)] {
 		d.Failures = append(d.Failures, loopFailure{failed.Namespace, clip(failed.Err.Error(), maxMessage)})
@@ -132,9 +188,20 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 	return strings.ToValidUTF8(output, "\uFFFD"), nil
 }
 
+// stopLoop leaves a loop alone that is already stopping. Its page was then out of date, or has sent the
+// form twice, and the user has not agreed to cancel the round.
 func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.StopLoop(ctx, v.arg("id"))
-	return address("loop", "id", v.arg("id")), "The loop stops after its present round.", err
+	l, err := v.client.Loop(ctx, v.arg("id"))
+	if err == nil && !l.Stopping {
+		_, err = v.client.StopLoop(ctx, l.ID)
+	}
+	return address("loop", "id", v.arg("id")), "The loop begins no further round.", err
+}
+
+func cutRound(ctx context.Context, v *visit) (next, done string, err error) {
+	done = "The loop gives up its present round."
+	_, err = v.client.StopLoop(withRemarks(ctx, &done), v.arg("id"))
+	return address("loop", "id", v.arg("id")), done, err
 }
 
 func retryLoop(ctx context.Context, v *visit) (next, done string, err error) {

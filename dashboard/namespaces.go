@@ -57,6 +57,7 @@ type namespaceData struct {
 	History      []versionRow
 	Cells        []*notebookCell
 	Activity     *tasks.NamespaceActivity
+	Loops        []loopRow // the unfinished ones with this namespace in their group
 }
 
 // IsObject reports whether the page is about methods rather than cells.
@@ -86,6 +87,11 @@ func namespacePage(ctx context.Context, v *visit) (*screen, error) {
 		func() error { return optional(d.loadHistory(ctx, ns)) },
 		func() (err error) {
 			d.Activity, err = ns.Activity(ctx)
+			return err
+		},
+		func() error {
+			loops, err := unfinishedLoops(ctx, v)
+			d.Loops = slices.DeleteFunc(loops, func(l loopRow) bool { return !slices.Contains(l.Namespaces, d.Name) })
 			return err
 		},
 		func() (err error) {

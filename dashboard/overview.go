@@ -14,14 +14,13 @@ import (
 const overviewWorkers = 12
 
 type overviewData struct {
-	Health    *clusterHealth
-	Workers   []tasks.WorkerStatus
-	Summary   *tasks.Overview
-	Queues    paged[queueRow]
-	Jobs      []jobRow // the newest unfinished ones
-	MoreJobs  bool
-	Loops     []*tasks.Loop // the first unfinished ones
-	MoreLoops int
+	Health   *clusterHealth
+	Workers  []tasks.WorkerStatus
+	Summary  *tasks.Overview
+	Queues   paged[queueRow]
+	Jobs     []jobRow // the newest unfinished ones
+	MoreJobs bool
+	Loops    []loopRow // the first unfinished ones
 }
 
 type queueRow struct{ *tasks.QueueActivity }
@@ -83,12 +82,11 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	if d.Jobs, d.MoreJobs, err = unfinishedJobs(ctx, v); err != nil {
 		return nil, err
 	}
-	loops, err := cached(ctx, v.account, "loops", briefly, v.client.Loops)
+	loops, err := unfinishedLoops(ctx, v)
 	if err != nil {
 		return nil, err
 	}
 	d.Loops = loops[:min(len(loops), PageRows)]
-	d.MoreLoops = len(loops) - len(d.Loops)
 	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
 	if err != nil {
 		return nil, err

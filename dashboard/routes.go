@@ -10,7 +10,8 @@ var pages = map[string]pageRoute{
 	"result":      {"value", "Tasks", valuePage},
 	"jobs":        {"jobs", "Jobs", jobsPage},
 	"job":         {"job", "Jobs", jobPage},
-	"loop":        {"loop", "Overview", loopPage},
+	"loops":       {"loops", "Loops", loopsPage},
+	"loop":        {"loop", "Loops", loopPage},
 	"namespaces":  {"namespaces", "Namespaces", namespacesPage},
 	"namespace":   {"namespace", "Namespaces", namespacePage},
 	"variable":    {"value", "Namespaces", valuePage},
@@ -40,6 +41,7 @@ var actions = map[string]actionFunc{
 	"job-cancel":      cancelJob,
 	"job-remove":      removeJob,
 	"loop-stop":       stopLoop,
+	"loop-cut":        cutRound,
 	"loop-retry":      retryLoop,
 	"ns-exec":         execCell,
 	"ns-restore":      restoreNamespace,
@@ -60,7 +62,7 @@ type anchor struct{ Text, Address string }
 // sections returns the entries of the navigation.
 func sections() []anchor {
 	return []anchor{
-		{"Overview", "./"}, {"Tasks", "tasks"}, {"Jobs", "jobs"}, {"Namespaces", "namespaces"}, {"Deployments", "deployments"},
-		{"Task stream", "stream"}, {"Queues", "queues"}, {"Schedules", "schedules"}, {"Nodes", "nodes"},
+		{"Overview", "./"}, {"Tasks", "tasks"}, {"Jobs", "jobs"}, {"Loops", "loops"}, {"Namespaces", "namespaces"},
+		{"Deployments", "deployments"}, {"Task stream", "stream"}, {"Queues", "queues"}, {"Schedules", "schedules"}, {"Nodes", "nodes"},
 	}
 }

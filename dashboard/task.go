@@ -148,7 +148,8 @@ func optional(err error) error {
 	return err
 }
 
-// taskPage shows a task. Like "farm task show", it also takes the ID of a loop.
+// taskPage shows a task. Like "farm task show", it also takes the ID of a loop. A task that its
+// loop no longer keeps leads to that loop.
 func taskPage(ctx context.Context, v *visit) (*screen, error) {
 	t, err := v.client.Get(ctx, strings.TrimSpace(v.arg("id")))
 	if errors.Is(err, tasks.ErrNotFound) {

@@ -336,6 +336,7 @@ func (s *State) Step(c Command) Result {
 		}
 		row.reviewPlaces(s, c)
 		s.holders.followObstacles(c, s.moment())
+		s.cutter.followCommand(c, s.moment())
 		s.footholds.followCommand(c, s.moment())
 	}
 	s.assignReady()

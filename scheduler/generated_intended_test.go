@@ -14,7 +14,17 @@ var openLevel = levelChange{intended: []intendedDifference{{
 	transcript: "namesakes",
 	needs:      "step, killed client, message, subtasks, subtask with an ID, borrowed ID, private task",
 	occurs:     takesIDOfAPart,
+}, {
+	reason:     "a stopping loop gives up a round for which the farm has no worker",
+	transcript: "stops",
+	needs:      "loop, stop a loop, lose a worker",
+	occurs:     stopsWithoutWorker,
 }}}
+
+// stopsWithoutWorker reports whether a stopping loop has a task that cannot start until somebody acts.
+func stopsWithoutWorker(h *history, _ *event) bool {
+	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool { return x.Stopping && h.s.LoopWaitsFor(x.ID, nil) != "" })
+}
 
 // takesIDOfAPart reports whether an event has given a message of a step the ID of one of its parts.
 func takesIDOfAPart(h *history, e *event) bool {

@@ -456,6 +456,8 @@ const (
 	lentToMessages = 12
 	// countedWaves is the level from which the withheld messages of loops count for the limit of their receiver. See roomInWave.
 	countedWaves = 12
+	// CutRounds is the level from which a stopping loop gives up a round that cannot end. See steps_stop.go.
+	CutRounds = 12
 )
 
 // RaiseLevel raises the feature level.

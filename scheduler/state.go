@@ -121,6 +121,7 @@ type State struct {
 	steps       stepStore
 	holders     draftHolders
 	footholds   footholds
+	cutter      roundCutter
 	latecomers  latecomers
 	workers     workerList
 	health      workerHealth
@@ -321,6 +322,7 @@ func emptyState(rec Records) *State {
 	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks, full: &s.full}
 	s.footholds = footholds{draftHolders: &s.holders, placement: p, tokens: &s.access.tokens, health: &s.health,
 		deployments: &s.deployments, counters: &s.counters}
+	s.cutter = roundCutter{draftHolders: &s.holders, live: &s.live, checkpoints: &s.checkpoints, counters: &s.counters}
 	s.Level = FirstLevel
 	return s
 }

@@ -28,6 +28,7 @@ import (
 //	steps_foothold.go the slots that a running loop keeps
 //	steps_resume.go  failed tasks run again with other code
 //	steps_end.go     ChangeStep stops, undoes or removes a step
+//	steps_stop.go    a stopping loop gives up a round that cannot end
 //	steps_undo.go    an undo keeps the messages of senders that it does not restore
 //	steps_trail.go   namespaces keep their content from before the last steps
 //	steps_repair.go  an undo takes back the repairs of a loop too
@@ -76,6 +77,7 @@ type stepRecord struct {
 	stretch  stretches
 	foothold foothold
 	exit     exitPlan
+	cut      cut
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
@@ -228,6 +230,9 @@ func (s *State) advanceStep(x *stepRecord) {
 	case x.isLoop():
 		s.resumeTasks(x)
 		s.advanceLoop(x)
+		if s.cutter.advanceCut(x, s.moment()) {
+			s.cancelTasksOf(x)
+		}
 	default:
 		s.resumeTasks(x)
 		s.admitBehindParts(x)
@@ -267,6 +272,8 @@ func (x *stepRecord) nextTimeout(now int64) int64 {
 		return x.active + clientPatience
 	case x.isStopped():
 		return x.active + Retention
+	case x.cut.at > now:
+		return x.cut.at
 	case x.refusal != "" && !x.refused:
 		return now + second
 	}

@@ -26,6 +26,8 @@ const (
 	// SkipMessage lets a loop continue without a failed message, whose ID the command has. Unlike a
 	// removal, it cannot come from a selection of tasks. It needs the level skippedMessages.
 	SkipMessage
+	// CutRound is like StopStep, but also ends the present round. It needs the level CutRounds, see steps_stop.go.
+	CutRound
 )
 
 // ChangeStep changes a step. It needs feature level 9.
@@ -57,11 +59,11 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	case InterruptStep:
 		x.interrupted = !x.isLoop()
 	case StopStep:
-		x.stopping = true
-		if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first part
-			x.round, x.refusal, x.refused = x.done, "", false
-		}
-		x.shortenCatchUp()
+		x.stop()
+		s.cutter.followStop(x, s.moment())
+	case CutRound:
+		x.stop()
+		x.orderCut(s.Clock + cutGrace)
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0
@@ -82,10 +84,11 @@ func (d *namespaceStore) membersToRestore(x *stepRecord) []int {
 
 // stepChangeAllowed checks a command against its step, which can be nil.
 func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
-	needsLoop := c.Change == StopStep || c.Change == RemoveStep
+	isCut := c.Change == CutRound && s.Level >= CutRounds
+	needsLoop := c.Change == StopStep || c.Change == RemoveStep || isCut
 	isInterruption := c.Change == InterruptStep && s.Level >= restartedScripts
 	switch {
-	case c.Change < SealStep || (c.Change > RemoveStep && !isInterruption):
+	case c.Change < SealStep, c.Change > RemoveStep && !isInterruption && !isCut:
 		return refuse(Invalid, "unknown change of a step")
 	case needsLoop && (x == nil || !x.isLoop()):
 		return refuse(NotFound, "there is no loop %.200s", c.ID)
@@ -93,6 +96,8 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 		return refuse(NotFound, "there is no step %.200s", c.ID)
 	case c.Change == SealStep || c.Change == StopStep || isInterruption:
 		return Result{Code: OK}
+	case isCut:
+		return s.holders.cutAllowed(x)
 	}
 	if r := x.otherEndAllowed(c, s.Level); r.Code != OK {
 		return r
@@ -217,11 +222,15 @@ func (s *State) removeFailed(x *stepRecord, t *TaskRecord) {
 	s.retention.forgetFinished(t, s.moment())
 }
 
-// cancelTasksOf cancels a portion of the live tasks of a step, the newest first. When only the messages
-// are left that outlast an undo, it lets these go.
+// cancelTasksOf cancels a portion of the live tasks of a step that ends, or of a round that is cut, the
+// newest first. When only the messages are left that outlast an undo, it lets these go.
 func (s *State) cancelTasksOf(x *stepRecord) {
-	doomed := s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x && !x.outlastsUndo(t, s.tasks, s.Level) })
-	if len(doomed) == 0 {
+	isDoomed := (*TaskRecord).isCutOff
+	if x.ending {
+		isDoomed = func(t *TaskRecord) bool { return !x.outlastsUndo(t, s.tasks, s.Level) }
+	}
+	doomed := s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x && isDoomed(t) })
+	if len(doomed) == 0 && x.ending {
 		s.releaseMessagesOf(x)
 	}
 	for _, t := range slices.Backward(doomed) {

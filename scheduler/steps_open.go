@@ -334,7 +334,7 @@ func (s *State) coversChangeStep(t *Token, c *ChangeStep) Result {
 		return s.coversSkip(t, s.Task(c.ID))
 	}
 	x := s.steps.find(c.ID)
-	endsTasks := c.Change == UndoStep || c.Change == RemoveStep
+	endsTasks := c.Change == UndoStep || c.Change == RemoveStep || (c.Change == CutRound && s.Level >= CutRounds)
 	if x == nil || !endsTasks || !t.seesStep(x) {
 		return s.coversStep(t, c.ID)
 	}

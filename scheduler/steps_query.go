@@ -20,6 +20,8 @@ type StepInfo struct {
 	State            TaskState // Running, Succeeded, Failed, or Cancelled if it is stopped or undone
 	Rounds, Done     uint64
 	Stopping, Agreed bool
+	Cutting          bool   // it gives up its present round
+	RoundTime        int64  // duration of its recent rounds; 0 if it is unknown
 	Failures         uint64 // failed and cancelled tasks
 	Refusal          string // the reason why its next part cannot be created, or empty
 	Blocked          string // the reason why its round cannot end although nothing has failed, or empty
@@ -62,7 +64,7 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 		Cells: x.parts, Messages: x.live - x.parts, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
 		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.steps.describeWaveBlock(x, s.blocked.byNamespace), s.describeStandstill(x)),
-		StretchInfo: x.describeStretches()}
+		Cutting: x.cut.isOrdered(), RoundTime: x.stretch.pace.round, StretchInfo: x.describeStretches()}
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so

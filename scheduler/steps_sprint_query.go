@@ -36,7 +36,7 @@ func (s *State) Sprints(now int64) (list []SprintInfo) {
 		v := SprintInfo{Loop: x.id, Number: h.sprint.number, Group: x.group, Round: x.round, Told: h.sprint.told, Ended: h.isIn(reportingSprint)}
 		v.Attached = x.task.Options.Attached
 		if !v.Ended {
-			v.Last, v.Until, v.Stops = x.lastOfStretch(), h.dueAt(), x.stopsAfterRound()
+			v.Last, v.Until, v.Stops = x.lastOfStretch(), h.dueAt(), x.stopsAfterRound() || x.cut.isOrdered()
 			v.EndsWithRound = v.Stops || s.obstacleToStretch(x) != noCause
 			v.EndsWithWave = !s.callsPassFreely(x)
 			s.holders.judgeSprint(x, &v, at)

@@ -382,6 +382,7 @@ const (
 	tagWithheld    = 41
 	tagCatchUp     = 42
 	tagExit        = 50
+	tagCut         = 65
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -423,6 +424,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.exit != (exitPlan{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagExit), x.exit.append(nil))
 	}
+	if x.cut.isOrdered() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagCut), x.cut.append(nil))
+	}
 	return b
 }
 
@@ -453,6 +457,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.stretch.catchUp = readCatchUp(value)
 	case tagExit:
 		x.exit = readExitPlan(value)
+	case tagCut:
+		x.cut = readCut(value)
 	default:
 		return wire.ErrCorrupt
 	}

@@ -7,7 +7,7 @@ import "fmt"
 //	step ID group=NS,NS                     open a plain step; its parts have the word step=ID
 //	loop ID group=NS,NS rounds=N [resume]   begin or continue a loop
 //	       [every=SECONDS] [ordinary]       with --store-every; the second stores each round
-//	halt ID                                 stop it after its round
+//	halt ID [cut]                           stop it after its round, or give up that round
 //	rounds ID                               show its progress, see showRounds
 //	seats ID                                show the slots that it keeps
 //	drafts NS ...                           show the drafts that the running tasks of namespaces continue
@@ -25,6 +25,9 @@ func (p *player) loopCommand(id string) Command {
 	case "step":
 		return &OpenStep{ID: id, Group: f.list("group")}
 	case "halt":
+		if f.has("cut") {
+			return &ChangeStep{ID: id, Change: CutRound}
+		}
 		return &ChangeStep{ID: id, Change: StopStep}
 	}
 	return nil

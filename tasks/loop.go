@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/awaited"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
@@ -169,16 +168,6 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 	return x, nil
 }
 
-// StopLoop lets a loop begin no further round, and does not wait for the current one. The same call
-// of View.Step continues the loop.
-func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
-	x, err := c.changeLoop(ctx, id, api.ChangeStep_STOP)
-	if err != nil {
-		return nil, err
-	}
-	return newLoop(x), nil
-}
-
 // DropLoop removes a loop with its waiting and failed tasks, and frees its ID. The namespaces stay
 // as they are. The error is ErrConflict while a task of the loop runs.
 func (c *Client) DropLoop(ctx context.Context, id string) error {
@@ -306,45 +295,6 @@ func loopNotices(x *api.Step, isWarned bool) []string {
 		}
 	}
 	return []string{notice}
-}
-
-// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a client
-// that is only told to end.
-func (o *StepOptions) stopsLoop(ctx context.Context) bool {
-	return o.Cancel && ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrDetached)
-}
-
-// interruptLoop stops a loop after the end of ctx, and waits briefly for its round. It returns the
-// last known state, or nil.
-//
-// A loop with StoreEvery gets more time, because the farm may end with its client, and would lose
-// all rounds since the last store. Each answer that shows a store renews that time. A client that
-// knows this of its farm waits without a limit.
-func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), maxStoreWait)
-	defer done()
-	patience := time.AfterFunc(cancelTime, done)
-	defer patience.Stop()
-	x, err := c.changeStep(late, id, api.ChangeStep_STOP)
-	if err != nil {
-		return nil
-	}
-	if x.GetStoreEvery() > 0 && awaited.AwaitsStore(ctx) {
-		x, _ = c.awaitLoop(context.WithoutCancel(ctx), x, watch)
-		return x
-	}
-	if x.GetStoreEvery() > 0 {
-		patience.Reset(storePatience)
-	}
-	x, _ = c.awaitLoop(late, x, func(l *Loop) { // after an error, the returned state shows that the round still runs
-		if l.Storing {
-			patience.Reset(storePatience)
-		}
-		if watch != nil {
-			watch(l)
-		}
-	})
-	return x
 }
 
 // deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed parts.

@@ -7,14 +7,8 @@ import (
 	"farm/api"
 )
 
-const (
-	// maxStoreEvery is the greatest StepOptions.StoreEvery.
-	maxStoreEvery = 24 * time.Hour
-	// storePatience is the time for which an interrupted call waits until the store begins.
-	storePatience = 20 * time.Second
-	// maxStoreWait limits the whole wait of an interrupted call.
-	maxStoreWait = 5 * time.Minute
-)
+// maxStoreEvery is the greatest StepOptions.StoreEvery.
+const maxStoreEvery = 24 * time.Hour
 
 // checkStoreEvery checks the options of a step with StoreEvery.
 func checkStoreEvery(o *StepOptions) error {

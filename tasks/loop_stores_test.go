@@ -17,6 +17,8 @@ import (
 // storingNode has one loop. After a stop, its round takes the time round, and its store the time store.
 type storingNode struct {
 	round, store time.Duration
+	roundTime    time.Duration // of the rounds before
+	cutRound     atomic.Uint64 // of the last stop
 	opened       atomic.Pointer[api.OpenStep]
 	stopped      atomic.Pointer[time.Time]
 }
@@ -28,12 +30,13 @@ func (f *storingNode) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Re
 	case *api.Call_OpenStep:
 		f.opened.Store(op.OpenStep)
 	case *api.Call_ChangeStep:
-		f.stopped.Store(new(time.Now()))
+		f.stopped.CompareAndSwap(nil, new(time.Now()))
+		f.cutRound.Store(op.ChangeStep.CutRound)
 	case *api.Call_GetStep:
 	default:
 		return &api.Reply{}
 	}
-	x := &api.Step{Id: "heat", State: "running", Rounds: 99, Done: 10, RunningRound: 17}
+	x := &api.Step{Id: "heat", State: "running", Rounds: 99, Done: 10, RunningRound: 17, RoundTime: int64(f.roundTime)}
 	x.StoreEvery = f.opened.Load().GetStoreEvery()
 	if stopped := f.stopped.Load(); stopped != nil {
 		x.Stopping, x.Storing = true, time.Since(*stopped) >= f.round
@@ -64,34 +67,10 @@ func TestStoreEveryIsChecked(t *testing.T) {
 	}
 }
 
-func TestCancelledLoopWaitsForItsStore(t *testing.T) {
-	for name, row := range map[string]struct {
-		every, round, store time.Duration
-		want                State
-	}{
-		"long store":       {time.Minute, 2 * cancelTime, 3 * storePatience, Cancelled},
-		"endless round":    {time.Minute, 2 * storePatience, 0, Running},
-		"endless store":    {time.Minute, 0, 2 * maxStoreWait, Running},
-		"without the flag": {0, 2 * cancelTime, 0, Running},
-	} {
-		faketime.Test(t, func(t *testing.T) {
-			node := &storingNode{round: row.round, store: row.store}
-			c := dialFake(t, Options{}, fake.Start(t, node.answer))
-			ctx, cancel := context.WithCancel(t.Context())
-			o := StepOptions{Rounds: 99, StoreEvery: row.every, Cancel: true, Watch: func(*Loop) { cancel() }}
-			report, err := c.View("a").Step(ctx, Task{ID: "heat", Source: "1"}, o)
-			cancel()
-			if report == nil || report.Loop.State != row.want || !errors.Is(err, context.Canceled) {
-				t.Errorf("%s: got %+v and %v, want a loop that is %s", name, report, err, row.want)
-			}
-		})
-	}
-}
-
 func TestOwnerOfTheFarmWaitsForTheStoreWithoutALimit(t *testing.T) {
 	for end, want := range map[error]State{context.Canceled: Cancelled, context.DeadlineExceeded: Running} {
 		faketime.Test(t, func(t *testing.T) {
-			node := &storingNode{round: 2 * maxStoreWait, store: 2 * maxStoreWait}
+			node := &storingNode{round: 2 * maxStopWait, store: 2 * maxStopWait}
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
 			ctx, cancel := context.WithTimeout(awaited.UntilStored(t.Context()), time.Second)
 			defer cancel()

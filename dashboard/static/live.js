@@ -90,10 +90,12 @@ const live = (() => {
     held = true;
   }
 
-  // mergeOutput follows the end of output, unless the reader has scrolled up.
+  // mergeOutput follows the end of output, unless the reader has scrolled up. An element with the class tail
+  // measures its position from its end, so even appended text would move its lines.
   function mergeOutput(old, fresh, force) {
-    const atEnd = old.scrollHeight - old.scrollTop - old.clientHeight < 8;
-    if (atEnd || force || fresh.textContent.startsWith(old.textContent)) old.textContent = fresh.textContent;
+    const isTail = old.matches('.tail');
+    const atEnd = (isTail ? -old.scrollTop : old.scrollHeight - old.scrollTop - old.clientHeight) < 8;
+    if (atEnd || force || !isTail && fresh.textContent.startsWith(old.textContent)) old.textContent = fresh.textContent;
     else held = true;
     if (atEnd) old.scrollTop = old.scrollHeight;
   }

@@ -9,6 +9,9 @@
   for (const image of document.images) {
     if (!image.naturalWidth) faults.add('broken image ' + image.src);
   }
+  for (const figure of document.querySelectorAll('.figures b')) {
+    if (figure.scrollWidth > figure.clientWidth) faults.add(`the figure ${figure.innerText} leaves its box`);
+  }
   const ids = [...document.querySelectorAll('[id]')].map((e) => e.getAttribute('id'));
   if (new Set(ids).size < ids.length) faults.add('repeated IDs in ' + ids);
 

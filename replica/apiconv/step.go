@@ -38,6 +38,8 @@ func stepOperation(c *api.Call) *Operation {
 			switch change {
 			case api.ChangeStep_RESUME:
 				return retryLoop(s, id, c.By)
+			case api.ChangeStep_STOP:
+				return stopLoop(s, op.ChangeStep), nil
 			case api.ChangeStep_RECEIVE:
 				return receiveFiles(op.ChangeStep), nil
 			}
@@ -57,12 +59,23 @@ func stepOperation(c *api.Call) *Operation {
 
 var stepChanges = map[api.ChangeStep_Change]scheduler.StepChange{
 	api.ChangeStep_SEAL:   scheduler.SealStep,
-	api.ChangeStep_STOP:   scheduler.StopStep,
 	api.ChangeStep_UNDO:   scheduler.UndoStep,
 	api.ChangeStep_REMOVE: scheduler.RemoveStep,
 
 	api.ChangeStep_INTERRUPT: scheduler.InterruptStep,
 	api.ChangeStep_SKIP:      scheduler.SkipMessage,
+}
+
+// stopLoop returns the command for a stop, which may also cut the present round.
+func stopLoop(s *scheduler.State, q *api.ChangeStep) *scheduler.ChangeStep {
+	c := &scheduler.ChangeStep{ID: q.GetId(), Change: scheduler.StopStep}
+	if q.GetCutRound() == 0 || s.Level < scheduler.CutRounds {
+		return c
+	}
+	if x := s.StepInfo(c.ID, nil); x != nil && x.Stopping && x.RunningRound >= q.GetCutRound() {
+		c.Change = scheduler.CutRound
+	}
+	return c
 }
 
 func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.OpenStep, err error) {
@@ -120,6 +133,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 	}
 	v.State, v.Rounds, v.Done, v.Agreed = x.State.String(), x.Rounds, x.Done, x.Agreed
 	v.Stopping = x.Stopping && x.State == scheduler.Running
+	v.Cutting, v.RoundTime = x.Cutting, x.RoundTime
 	v.StoreEvery, v.StoredAt, v.RunningRound, v.Storing = x.StoreEvery, x.StoredAt, x.RunningRound, x.Storing
 	v.Losses, v.LossesInRow, v.LastLoss = x.Losses, x.LossesInRow, x.LastLoss
 	v.FailedRound, v.StoresBecause, v.HasDefaultInterval = x.FailedRound, x.StoresBecause, x.IsDefault

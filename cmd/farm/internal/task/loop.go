@@ -164,6 +164,7 @@ func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks
 		s.io.Message("%s", line)
 	}
 	s.io.Message("%s", s.lastSummary(l))
+	s.adviseOnStop(l)
 	command := s.options.completion(report, view.Selection(group.Names()))
 	switch {
 	case l.State == tasks.Succeeded:

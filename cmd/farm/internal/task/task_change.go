@@ -80,7 +80,9 @@ func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id st
 
 func (a *actions) taskCancelCommand() *cli.Command {
 	return a.bulkCommand(bulkVerb{name: "cancel", usage: "cancel tasks", participle: "cancelled", states: []tasks.State{tasks.Queued, tasks.Running}, defaultStates: "queued or running",
-		description:    "A queued task is cancelled at once, and a running one is stopped. Finished tasks stay unchanged. The ID of a loop stops it after its present round.",
+		description: "A queued task is cancelled at once, and a running one is stopped. Finished tasks stay unchanged.\n\n" +
+			"The ID of a loop stops it after its present round. The command waits until that round is stored, or takes ten seconds longer than twice " +
+			"a recent round. If the round cannot end, repeat the command: it then cancels that round, and keeps the rounds before it.",
 		changeSelected: (*connect.Connection).CancelAll, changeLoop: stopLoop, changeOne: (*connect.Connection).Cancel})
 }
 

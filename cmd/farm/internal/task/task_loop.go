@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/resources"
+	"farm/internal/work/awaited"
 	"farm/tasks"
 )
 
@@ -101,6 +102,8 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 		}
 		if l.State == tasks.Failed {
 			line("advice", adviceForFailedLoop(l))
+		} else if l.Stopping && !l.Storing {
+			line("advice", awaited.CutAdvice(l.ID))
 		}
 	})
 }
@@ -149,12 +152,30 @@ func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, chan
 		return nil, err
 	}
 	return func() error {
-		return a.io.PrintObject(asJSON, view.Loop(l), func() { a.io.Message("%s", view.LoopSummary(l)) })
+		return a.io.PrintObject(asJSON, view.Loop(l), func() {
+			a.io.Message("%s", view.LoopSummary(l))
+			a.adviseOnStop(l)
+			if l.State == tasks.Failed {
+				a.io.Message("to continue it: farm task retry %s; to give it up: farm task remove %[1]s", l.ID)
+			}
+		})
 	}, nil
 }
 
+// adviseOnStop names the ways on if a command ends before its loop has stopped.
+func (a *actions) adviseOnStop(l *tasks.Loop) {
+	if !l.Stopping {
+		return
+	}
+	a.io.Message("it has not stopped yet; to wait for that: farm task wait %s", l.ID)
+	if !l.Storing {
+		a.io.Message("%s", awaited.CutAdvice(l.ID))
+	}
+}
+
+// stopLoop waits for the stop, so that the next command finds the last round in the namespaces.
 func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	return conn.StopLoop(ctx, l.ID)
+	return conn.StopLoop(awaited.UntilStopped(ctx), l.ID)
 }
 
 func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/front/view"
 	"farm/engine/cell"
 	"farm/internal/resources"
+	"farm/internal/work/awaited"
 	"farm/tasks"
 )
 
@@ -221,7 +222,11 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	}
 	e := *describe(err)
 	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report.Messages.Failed)...)
-	lines = append(lines, state, purpose+", run the cell with this first line:", o.firstLine(report)+" "+choice)
+	lines = append(lines, state)
+	if l := report.Loop; l != nil && l.Stopping && !l.Storing {
+		lines = append(lines, awaited.CutAdvice(l.ID))
+	}
+	lines = append(lines, purpose+", run the cell with this first line:", o.firstLine(report)+" "+choice)
 	e.text = strings.Join(lines, "\n")
 	return &e
 }

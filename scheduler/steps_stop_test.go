@@ -1,0 +1,257 @@
+package scheduler
+
+import "testing"
+
+// forBothKindsOfRounds runs a test with a loop that stores each round, and with one that has stretches.
+func forBothKindsOfRounds(t *testing.T, test func(s *stretchScene, loop *OpenStep)) {
+	for name, every := range map[string]int64{"ordinary rounds": 1, "stretches": interval} {
+		t.Run(name, func(t *testing.T) {
+			s := newStretchSceneOfLevel(t, CutRounds)
+			loop := loopOf(9, false)
+			loop.StoreEvery = every
+			test(s, loop)
+			if err := CheckInvariants(s.state); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// ordinaryLoop returns a loop whose interval is shorter than any round.
+func ordinaryLoop() *OpenStep {
+	c := loopOf(9, false)
+	c.StoreEvery = 1
+	return c
+}
+
+// stateAfterCut returns the state of a loop of forBothKindsOfRounds after the cut of a round that has started.
+func stateAfterCut(loop *OpenStep) TaskState {
+	if loop.StoreEvery == interval {
+		return Cancelled
+	}
+	return Failed
+}
+
+func (s *stretchScene) stopLoop() { s.do(&ChangeStep{ID: "l", Change: StopStep}) }
+
+// cutRound stops the loop twice, and lets the grace pass.
+func (s *stretchScene) cutRound() {
+	s.stopLoop()
+	s.do(&ChangeStep{ID: "l", Change: CutRound})
+	s.reload()
+	s.wait(cutGrace)
+}
+
+// interruptCancelled lets the worker report that it has interrupted the cancelled tasks.
+func (s *stretchScene) interruptCancelled() {
+	for _, t := range s.heads() {
+		if t.State == Running && t.Cancelling {
+			c := s.logReport(t.ID)
+			c.Status, c.Delta = Stopped, Delta{}
+			s.do(c)
+		}
+	}
+}
+
+func (s *stretchScene) loseWorker() { s.do(&WorkerLost{Worker: "w", Incarnation: s.incarnation}) }
+
+// continueLoop is like "farm task retry".
+func (s *stretchScene) continueLoop() {
+	s.t.Helper()
+	c, r := s.state.RetryOfLoop("l", "")
+	if r.Code != OK {
+		s.t.Fatal(r.Detail)
+	}
+	s.do(c)
+}
+
+func TestCutRoundNeedsTheLevel(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds-1)
+	s.beginInRound(3)
+	s.refused(&ChangeStep{ID: "l", Change: CutRound}, Invalid, "unknown change")
+}
+
+func TestCutKeepsTheRoundsBeforeAHangingOne(t *testing.T) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+		s.do(loop)
+		s.runToRound(5)
+		s.cutRound()
+		s.interruptCancelled()
+		s.runToEnd()
+		s.wantRounds(stateAfterCut(loop), 4)
+		s.continueLoop()
+		s.wantSuccess()
+	})
+}
+
+// Each task succeeds before its worker hears of the cancellation, as the messages of an endless exchange do.
+func TestCutReachesTasksThatAriseLater(t *testing.T) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+		s.do(loop)
+		s.runToRound(5)
+		s.cutRound()
+		s.runToEnd()
+		if x := s.loop(); x.State != stateAfterCut(loop) || x.Done != 4 || x.Cutting {
+			s.t.Fatalf("the loop is %+v, want it to rest after round 4", x)
+		}
+		s.continueLoop()
+		s.wantSuccess()
+	})
+}
+
+func TestCutSparesARoundThatEndsSoon(t *testing.T) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+		s.do(loop)
+		s.runToRound(5)
+		s.stopLoop()
+		s.do(&ChangeStep{ID: "l", Change: CutRound})
+		s.runToEnd()
+		s.wantRounds(Cancelled, 5)
+		s.do(loop)
+		s.wait(cutGrace)
+		s.wantSuccess()
+	})
+}
+
+func TestRepeatedStopCutsNothing(t *testing.T) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+		s.do(loop)
+		s.runToRound(5)
+		s.stopLoop()
+		s.stopLoop()
+		s.wait(cutGrace)
+		s.interruptCancelled()
+		s.runToEnd()
+		s.wantRounds(Cancelled, 5)
+	})
+}
+
+func TestFurtherStopsLetALoopCatchUp(t *testing.T) {
+	for _, change := range []StepChange{StopStep, CutRound} {
+		s := newStretchSceneOfLevel(t, CutRounds)
+		s.beginInRound(7)
+		s.cutRound()
+		s.runToRound(3)
+		s.do(&ChangeStep{ID: "l", Change: change})
+		s.runToRound(4)
+		s.wait(cutGrace)
+		s.runToEnd()
+		s.wantRounds(Cancelled, 6)
+	}
+}
+
+// Random code can hang in a round that has ended before.
+func TestCutWhileALoopCatchesUp(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds)
+	s.beginInRound(7)
+	s.cutRound()
+	s.runToRound(5)
+	s.cutRound()
+	s.runToEnd()
+	s.wantRounds(Cancelled, 4)
+	s.continueLoop()
+	s.wantSuccess()
+}
+
+func TestCutLetsAStoreEnd(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds)
+	s.beginInRound(5)
+	s.stopLoop()
+	s.runToStore()
+	s.cutRound()
+	s.interruptCancelled()
+	s.runToEnd()
+	s.wantRounds(Cancelled, 5)
+	s.wantLosses(0, "")
+}
+
+func TestCutIsRefusedWhileTheLoopCannotStore(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds)
+	s.beginInRound(5)
+	s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
+	s.refused(&ChangeStep{ID: "l", Change: CutRound}, Conflict, "farm queue resume default")
+}
+
+func TestCutWaitsForTheEndOfASprint(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds)
+	s.maySprint = true
+	s.do(stretchedLoop(sprintedLoopRounds, false))
+	s.runToEnd()
+	s.cutRound()
+	s.endSprint(7, SprintEnd{})
+	s.wantSprintFrom(2)
+	if v := s.sprint(); v.Last != 6 || v.EndsWithRound {
+		t.Fatalf("the loop catches up with the sprint %+v", v)
+	}
+	s.endSprint(6, SprintEnd{Wave: 1})
+	s.runToEnd()
+	s.wantRounds(Cancelled, 6)
+}
+
+func TestLoopWithoutAWorkerStopsAtOnce(t *testing.T) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+		loop.Task.Options = &TaskOptions{Needs: []string{"label:gpu"}}
+		s.do(loop)
+		s.stopLoop()
+		s.reload()
+		s.wantRounds(Cancelled, 0)
+		loop.Task.Options = nil
+		s.do(loop)
+		s.wantSuccess()
+	})
+}
+
+func TestLoopThatHasLostItsWorkerStopsAtItsStoredRound(t *testing.T) {
+	for name, events := range map[string][]func(*stretchScene){
+		"before the stop": {(*stretchScene).loseWorker, (*stretchScene).stopLoop},
+		"after the stop":  {(*stretchScene).stopLoop, (*stretchScene).loseWorker},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+				s.do(loop)
+				s.runToRound(5)
+				stored, part := s.loop().Done, s.state.Head("c0").ID
+				for _, event := range events {
+					event(s)
+				}
+				s.reload()
+				s.wantRounds(Cancelled, stored)
+				s.restartWorker()
+				s.do(loop)
+				s.runToRound(5)
+				if s.state.Head("c0").ID == part {
+					s.t.Errorf("a late report of %s could pass for the new part", part)
+				}
+				s.wantSuccess()
+			})
+		})
+	}
+}
+
+// Some namespaces already show the round, so the loop must not count as stopped between two rounds.
+func TestStopWithoutAWorkerFailsARoundThatIsHalfDone(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds)
+	s.do(ordinaryLoop())
+	s.runToRound(5)
+	s.runIn("c0")
+	s.loseWorker()
+	s.stopLoop()
+	if x := s.loop(); x.State != Failed || x.Done != 4 {
+		t.Fatalf("the loop is %+v", x)
+	}
+	s.restartWorker()
+	s.continueLoop()
+	s.wantSuccess()
+}
+
+func TestRoundThatIsHalfDoneOutlastsARestartOfItsWorker(t *testing.T) {
+	s := newStretchSceneOfLevel(t, CutRounds)
+	s.do(ordinaryLoop())
+	s.runToRound(5)
+	s.runIn("c0")
+	s.stopLoop()
+	s.loseWorker()
+	s.restartWorker()
+	s.runToEnd()
+	s.wantRounds(Cancelled, 5)
+}

@@ -1,0 +1,122 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/awaited"
+	"farm/internal/work/remark"
+)
+
+// Whoever stops a loop wants to read its namespaces next, so a command waits until the loop has stored
+// its last round. But that round may never end. The wait therefore lasts only as long as the round should
+// take, judging by the rounds before it. It begins anew whenever the loop shows progress.
+const (
+	// stopPatience is the time for which a stop waits beyond twice the duration of a recent round.
+	stopPatience = 10 * time.Second
+	// maxStopWait limits the whole wait.
+	maxStopWait = 5 * time.Minute
+	// silentStopWait is the time after which the user learns what the stop waits for.
+	silentStopWait = 3 * time.Second
+)
+
+// StopLoop lets a loop begin no further round, and does not wait for the current one; WaitLoop does. The
+// same call of View.Step continues the loop. A loop for which the farm has no suitable worker stops at once.
+//
+// If the loop is already Stopping, StopLoop cancels the tasks of its round, so that also an endless round
+// ends. The earlier rounds stay. If some results of the cancelled round are already stored, the loop then
+// counts as failed, and RetryLoop completes that round.
+func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
+	x, err := c.findLoop(ctx, id, false)
+	if err != nil {
+		return nil, err
+	}
+	q := &api.ChangeStep{Id: id, Change: api.ChangeStep_STOP}
+	if x.Stopping { // the client decides, because the farm cannot tell a second request from a repeated one
+		q.CutRound = x.RunningRound
+	}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}}, false)
+	if err != nil {
+		return nil, err
+	}
+	x = r.GetStep()
+	if isSameRound := q.CutRound > 0 && x.GetRunningRound() >= q.CutRound; isSameRound && x.Stopping && !x.Cutting {
+		const text = `the farm cannot end the round of loop %s before all its nodes are upgraded: cancel its tasks with "farm task cancel --ns"`
+		remark.Tell(ctx, fmt.Sprintf(text, id))
+		return newLoop(x), nil
+	}
+	if awaited.AwaitsStop(ctx) {
+		x = c.awaitStop(ctx, x, nil)
+	}
+	return newLoop(x), nil
+}
+
+// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a client
+// that is only told to end.
+func (o *StepOptions) stopsLoop(ctx context.Context) bool {
+	return o.Cancel && ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrDetached)
+}
+
+// interruptLoop stops a loop after the end of ctx, and waits for its round and its store. It returns the
+// last known state, or nil. It never cuts the round, even if somebody else has stopped the loop before.
+//
+// A client whose farm ends with it waits without a limit, because the rounds since the last store would be lost.
+func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
+	late := context.WithoutCancel(ctx)
+	request, done := context.WithTimeout(late, cancelTime)
+	defer done()
+	x, err := c.changeStep(request, id, api.ChangeStep_STOP)
+	if err != nil {
+		return nil
+	}
+	if x.GetStoreEvery() > 0 && awaited.AwaitsStore(ctx) {
+		x, _ = c.awaitLoop(late, x, explainingStop(late, watch))
+		return x
+	}
+	return c.awaitStop(late, x, watch)
+}
+
+// awaitStop waits for a loop that was told to stop. It returns the last known state, which shows
+// whether the loop still runs. watch can be nil.
+func (c *Client) awaitStop(ctx context.Context, x *api.Step, watch func(*Loop)) *api.Step {
+	ctx, done := context.WithTimeout(ctx, maxStopWait)
+	defer done()
+	limit := stopPatience + 2*time.Duration(x.GetRoundTime())
+	patience := time.AfterFunc(limit, done)
+	defer patience.Stop()
+	watch = explainingStop(ctx, watch)
+	last := newLoop(x)
+	x, _ = c.awaitLoop(ctx, x, func(l *Loop) {
+		hasAdvanced := l.Done != last.Done || l.RunningRound != last.RunningRound
+		switch {
+		case !l.Stopping: // somebody has continued it
+			done()
+		case hasAdvanced, l.Storing && l.Problem == "":
+			patience.Reset(limit)
+		}
+		last = l
+		watch(l)
+	})
+	return x
+}
+
+// explainingStop extends watch, which can be nil, by a remark about a round that delays the stop.
+func explainingStop(ctx context.Context, watch func(*Loop)) func(*Loop) {
+	since, round, isTold := time.Now(), 0, false
+	return func(l *Loop) {
+		if watch != nil {
+			watch(l)
+		}
+		if now := cmp.Or(l.RunningRound, l.Done+1); now != round || l.Storing {
+			since, round = time.Now(), now
+		}
+		if !isTold && time.Since(since) >= silentStopWait {
+			isTold = true
+			remark.Tell(ctx, fmt.Sprintf("waiting for round %d of loop %s; %s", round, l.ID, awaited.CutAdvice(l.ID)))
+		}
+	}
+}
