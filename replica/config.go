@@ -84,6 +84,8 @@ type Config struct {
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
 	memory     int64 // bytes that the node can use; only tests set it
+
+	hasDefaultMemory bool // Validate has chosen Memory
 }
 
 // Validate fills in defaults and returns an error if a setting is invalid.
@@ -181,6 +183,7 @@ func (c *Config) completeOffer() error {
 		return errors.New("a node with --no-work or --no-resources offers nothing: remove --cpus, --memory and --resource")
 	}
 	o, slots := offer.Detect().Complete(stated, c.Slots, offer.NodeReserve)
+	c.hasDefaultMemory = c.hasDefaultMemory || c.Memory == 0 // Validate can run twice
 	c.Slots = slots
 	if !none {
 		c.CPUs, c.Memory = o.CPUs, o.Memory

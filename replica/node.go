@@ -243,7 +243,7 @@ func (n *Node) startWorker() error {
 	})
 	var err error
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
-		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
+		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, LimitsMemory: !n.cfg.hasDefaultMemory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
 		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
 		Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
 	if err != nil {

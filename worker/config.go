@@ -117,6 +117,9 @@ type Setup struct {
 	CPUs      int
 	Memory    int64
 	Resources map[string][]string
+	// LimitsMemory means that the operator has stated Memory. The worker then refuses a namespace that does not fit
+	// into it. Without a Node, the worker also keeps the garbage of this process within that memory.
+	LimitsMemory bool
 	// Fatal is for a worker outside the nodes. It reports whether an error of Dial or of a stream makes further
 	// streams pointless, and Run then returns that error. Such a worker also leaves a leader that is silent.
 	Fatal func(error) bool
@@ -146,7 +149,7 @@ func (c Setup) offer() offer.Offer {
 
 // draftLimits returns the memory for drafts. A worker that offers none plans with that of its machine.
 func (c Setup) draftLimits() attempts.DraftLimits {
-	l := attempts.DraftLimits{Offered: c.Memory, Own: budget.PartOfMemory(draftsPart)}
+	l := attempts.DraftLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: budget.PartOfMemory(draftsPart)}
 	if l.Offered == 0 {
 		l.Offered = offer.Detect().Memory
 	}

@@ -166,15 +166,27 @@ func (c *child) Start(a *attempts.Attempt) {
 	if req.mode != loadAll {
 		cr.held = c.held
 	}
+	c.process.entry.Claim(a, cr.held)
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
 	if ns := a.Namespace; ns != nil {
 		cr.namespaceBytes = ns.ItemBytes
 		if len(ns.Large) > 0 {
-			cr.bases, req.mayPatch = maps.Clone(ns.Large), true
+			cr.bases = maps.Clone(ns.Large)
+			req.mayPatch = req.kind != encodeDraft || hasChunks(ns.Large)
 			req.listOmitted(ns.Large)
 		}
 	}
 	c.requests <- cr
+}
+
+// hasChunks reports whether the worker has one of the items. Otherwise a patch would cost the download of its base.
+func hasChunks(items map[string]*attempts.LargeItem) bool {
+	for _, x := range items {
+		if x.Chunks() != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // Cancel implements agent.Execution.

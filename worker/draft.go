@@ -87,7 +87,7 @@ func (e *cellExecutor) hasPlaceForKeeper(next *attempts.CachedNamespace) bool {
 	if e.cfg.Memory == 0 || bytes <= e.cfg.Memory {
 		places += min(large, e.largePlaces)
 	}
-	return keepers <= places
+	return keepers <= places && (next.IsLargeDraft() || e.Agent.HasRoomForKeeper())
 }
 
 // servesStretches reports whether a child keeps a draft, or will keep the next one of its namespace.

@@ -247,9 +247,9 @@ func TestReplacedArrayIsNoGrowth(t *testing.T) {
 
 // A cell that declares a variable leaves its draft in the worker's own process.
 func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 100*mib, 15*mib, newMemoryParts() })
+	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 200*mib, 42*mib, newMemoryParts() })
 	for _, name := range []string{"a", "b", "c"} {
-		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 10<<20)`)
+		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 28<<20)`)
 		if c := s.run(name, "list[0]++; declared := 1"); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
 			t.Fatalf("the report is %v", c)
 		}

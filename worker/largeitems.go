@@ -114,6 +114,11 @@ func (p *process) readFollowing(resp *response) error {
 		total += x.bytes
 	}
 	resp.reservedBytes = p.link.ReserveMore(p.responseMemory, resp.reservedBytes, int64(total))
+	if total > 0 {
+		if err := p.entry.Receive(int64(total), 0); err != nil {
+			return err
+		}
+	}
 	copied := subprocess.BlobBytes(resp.submitted...) // the report copies the arguments of messages
 	if err := headroom.Check(int64(total) + int64(copied)); err != nil {
 		return err

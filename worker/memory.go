@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"time"
 
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/agent/attempts"
@@ -136,6 +137,7 @@ func (c *child) exchange(cr *childRequest, progress func(body []byte) error) res
 	if err != nil {
 		return result{response: brokenChild(err)}
 	}
+	req.heapGoal = min(req.heapGoal, p.entry.Begin(p.link.IsInterrupted))
 	p.enterPhase = func(body []byte) error { return c.enterPhase(cr, body) }
 	defer func() { p.enterPhase = nil }() // an idle child keeps no request
 	return p.exchange(req, cr.timeout, progress)
@@ -170,7 +172,13 @@ func (c *child) enterPhase(cr *childRequest, body []byte) error {
 	if err != nil {
 		return err
 	}
-	b, _ := frame.End(wire.AppendInt(frame.Start(nil, frameHeapGoal), goal)) // it is small
+	began := time.Now()
+	room, err := p.entry.Enter(phase, held, p.link.IsInterrupted)
+	if err != nil {
+		return err
+	}
+	p.link.Extend(time.Since(began))
+	b, _ := frame.End(wire.AppendInt(frame.Start(nil, frameHeapGoal), min(goal, room))) // it is small
 	_, err = p.link.Write(b)
 	return err
 }
@@ -264,31 +272,13 @@ func (e *cellExecutor) retireIdle() {
 	}
 }
 
-// limitIdleMemory keeps idle children from exhausting the machine, because no attempt has booked
-// their memory. It ends the largest ones until the supplements of the others fit into the worker's
-// offer.
-//
-// While a running attempt has asked for memory, the rule is stricter. If attempts have booked 6 of
-// 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each.
-//
-// Drafts in the worker's own process can take a part of the offer too. The idle children then share
-// the rest with the busy ones, and their garbage counts. The caller must hold the lock.
+// limitIdleMemory ends the largest idle children while they hold memory that running attempts have
+// asked for. If attempts have booked 6 of 8 GiB, the idle children can hold only 2 GiB of resident
+// memory, besides idleBytes for each. The caller must hold the lock.
 func (e *cellExecutor) limitIdleMemory() {
-	free, size := e.cfg.Memory, func(c *child) int64 { return c.supplement }
-	taken := e.Agent.TakenFromOffer()
-	if taken > 0 {
-		taken += e.busyNamespaceBytes()
-	}
-	switch {
-	case e.MemoryIsBooked():
-		free = e.Agent.FreeMemory()
-		size = func(c *child) int64 { return max(c.process.meter.Growth()-idleBytes, 0) }
-	case taken > 0:
-		size = func(c *child) int64 { return max(c.process.meter.Growth(), c.supplement) }
-	}
-	for {
-		largest, held := e.largestIdle(size)
-		if largest == nil || held <= free-taken {
+	for e.MemoryIsBooked() {
+		largest, held := e.largestIdle()
+		if largest == nil || held <= e.Agent.FreeMemory() {
 			return
 		}
 		largest.recordLossForMemory()
@@ -296,25 +286,14 @@ func (e *cellExecutor) limitIdleMemory() {
 	}
 }
 
-// busyNamespaceBytes estimates the memory that the busy children need for their namespaces.
-func (e *cellExecutor) busyNamespaceBytes() (bytes int64) {
-	const copies = 4 // the old items, the variables, the new items, and their frame
-	for _, c := range e.children {
-		if c.busy && c.namespace != nil {
-			bytes += max(c.supplement, copies*c.namespace.ItemBytes)
-		}
-	}
-	return bytes
-}
-
 // largestIdle returns the size of all idle children, and the largest one that serves no stretches, or nil.
-func (e *cellExecutor) largestIdle(size func(*child) int64) (largest *child, sum int64) {
+func (e *cellExecutor) largestIdle() (largest *child, sum int64) {
 	var most int64
 	for _, c := range e.children {
 		if c.busy {
 			continue
 		}
-		n := size(c)
+		n := max(c.process.meter.Growth()-idleBytes, 0)
 		sum += n
 		if n > most && !c.servesStretches() {
 			largest, most = c, n

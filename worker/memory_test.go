@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/tier"
+	"farm/internal/run/agent/attempts"
 )
 
 // notebook runs cells in one namespace of a worker with real children and a small default memory.
@@ -19,10 +20,13 @@ type notebook struct {
 	items map[string]*api.Item // as the farm would have them
 }
 
-func startNotebook(t *testing.T) *notebook {
+func startNotebook(t *testing.T, changes ...func(*Setup)) *notebook {
 	l := startOffering(t, func(c *Setup) {
 		withRealChildren(c)
 		c.Parts, c.Slots, c.Limits.MemoryBytes = newMemoryParts(), 1, 256*mib
+		for _, change := range changes {
+			change(c)
+		}
 	})
 	return &notebook{leader: l, name: "s", load: loadOf(0, 0), items: map[string]*api.Item{}}
 }
@@ -157,17 +161,36 @@ func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
 	n.awaitStats("the end of the child", func(s Stats) bool { return s.Died == 1 })
 }
 
+// Each namespace takes at least 48 MiB in its child, so four of them are beyond the offer and the account's reserve.
 func TestIdleNamespacesFitIntoTheOffer(t *testing.T) {
 	tier.Gate(t)
-	n := startNotebook(t)
-	n.w.agent.Lock()
-	n.w.cells.cfg.Memory = 200 * mib // the supplement of one namespace
-	n.w.agent.Unlock()
-	for _, name := range []string{"a", "b", "c"} {
+	const offered = 100 * mib
+	n := startNotebook(t, func(c *Setup) { c.Memory, c.LimitsMemory = offered, true })
+	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
 		n.name, n.load = name, loadOf(0, 0)
-		n.mustRun(0, "x := make([]int, 10_000_000)")
+		n.mustRun(0, `import "bytes"; x := bytes.Repeat([]byte{1}, 24<<20)`)
+		n.w.agent.Lock()
+		var private int64
+		for _, c := range n.w.cells.children {
+			private += c.Private()
+		}
+		n.w.agent.Unlock()
+		if private > offered+attempts.ReserveBytes {
+			t.Fatalf("after namespace %s, the children have %d MiB", name, private/mib)
+		}
 	}
-	if died := n.w.Stats().Died; died != 1 {
-		t.Errorf("%d children have ended, want 1", died)
+}
+
+func TestOnlyAStatedMemoryRefusesANamespace(t *testing.T) {
+	tier.Gate(t)
+	for _, isStated := range []bool{false, true} {
+		n := startNotebook(t, func(c *Setup) { c.Memory, c.LimitsMemory = 100*mib, isStated })
+		n.mustRun(0, `import "bytes"; small := bytes.Repeat([]byte{1}, 8<<20)`)
+		n.mustRun(0, `small[0] = bytes.Repeat([]byte{2}, 190<<20)[0]`) // this memory belongs to the task
+		c := n.run(0, `large := bytes.Repeat([]byte{1}, 64<<20)`)
+		isRefused := c.Ending == api.Ending_DISTURBED && strings.Contains(c.Cause, "the worker's --memory is 100MiB")
+		if isRefused != isStated || (!isStated && c.Ending != api.Ending_SUCCESS) {
+			t.Errorf("with a stated memory %v, the report has %v: %s", isStated, c.Ending, c.Cause)
+		}
 	}
 }

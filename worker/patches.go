@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"fmt"
 
 	"farm/internal/base/sys/headroom"
@@ -73,14 +74,18 @@ func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) 
 // applyPatches sets the patched items of a response. If a patch is invalid, the response gets a failure.
 // The error is a *headroom.Error.
 func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string]*attempts.LargeItem) error {
-	var newChunks int64 // estimated bytes
+	var newChunks, newBytes int64 // estimated bytes
 	for key, patch := range resp.patches {
 		if base := bases[key]; base != nil {
 			newChunks += base.PatchBytes(patch.edits)
+			newBytes += int64(patch.edits.NewBytes())
 		}
 	}
 	resp.reservedBytes = p.link.ReserveMore(e.Budget, resp.reservedBytes, newChunks)
-	if err := headroom.Check(newChunks); err != nil {
+	if len(resp.patches) == 0 {
+		return nil
+	}
+	if err := cmp.Or(p.entry.Receive(newChunks, newBytes), headroom.Check(newChunks)); err != nil {
 		return err
 	}
 	for key, patch := range resp.patches {

@@ -113,6 +113,8 @@ func (e *cellExecutor) serveChild(p *process) {
 		e.setIsolation(p.denied)
 	}
 	e.children = append(e.children, c)
+	p.entry = e.Agent.Open(c)
+	p.link.Admit = func(bytes int64) error { return p.entry.Receive(0, bytes) }
 	if e.Closing() {
 		e.retire(c)
 	} else {
@@ -172,7 +174,7 @@ func (e *cellExecutor) serveRequests(c *child) {
 		}
 		a := cr.attempt
 		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
-		res := e.runAttempt(c, cr)
+		res := c.followRefusal(cr, e.runAttempt(c, cr))
 		a.FurtherBegun = cr.request.furtherBegun(res)
 		a.Stdout, a.Stderr = p.output.End(res.death != nil)
 		a.Usage = e.inspect(c, cr, &res)
@@ -213,7 +215,11 @@ func (e *cellExecutor) occupy(c *child) {
 func (e *cellExecutor) release(c *child, res result) {
 	c.process.link.Reset()
 	c.busy, c.checking = false, false
+	c.process.entry.Release(c.process.meter.IdlePrivate())
 	asksToRetire := res.response != nil && res.response.retireChild
+	if c.retired {
+		c.process.entry.Close()
+	}
 	if res.death != nil || asksToRetire || c.process.meter.Exceeded() {
 		e.retire(c)
 	}
@@ -260,6 +266,9 @@ func (e *cellExecutor) retire(c *child) {
 	c.retired = true
 	e.stats.Died++
 	c.namespace = nil
+	if !c.busy {
+		c.process.entry.Close()
+	}
 	if i := slices.Index(e.children, c); i >= 0 {
 		e.children = slices.Delete(e.children, i, i+1)
 	}

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/base/text/advice"
 	"farm/internal/base/zones"
+	"farm/internal/run/agent"
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/run/sandbox/procfs"
@@ -38,6 +39,7 @@ type process struct {
 	output         *subprocess.Output
 	reader         *procfs.Reader // nil before awaitReady, as is meter
 	meter          *subprocess.Meter
+	entry          *agent.Entry // nil outside the pool
 	inherited      procfs.Inheritance
 	processors     int                             // of an attempt that asks for none
 	kernelLimit    int64                           // bytes that the child can map

@@ -61,7 +61,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 		a.Unstart()
 	default:
 		report.Process, report.Kept, report.Held = c, c.keeps, c.held
-		report.Resident = c.process.meter.Growth()
+		report.Resident, report.Fresh = c.process.meter.Growth(), c.process.meter.FreshPrivate
 		e.report(c, a, report, res)
 	}
 	if c.keeps && c.isAbandoned() {

@@ -103,6 +103,7 @@ type Agent struct {
 	warnedAt  time.Time     // see warnUnanswered
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
 	ticker    ticker
+	account   account
 	absence   absence
 
 	awaitsSlowRead bool // a timer will call passSlowReads
@@ -230,12 +231,14 @@ func (g *Agent) tick(now time.Time) {
 		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.returnPooled(now)
+	g.review()
 	if idle := g.tracker.TakeIdleDrafts(now); idle != nil {
 		g.outbox.Add(func(m *api.FromWorker) { m.IdleDrafts = idle })
 	}
 	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
 	g.Dispatch()
 	g.mu.Unlock()
+	g.trim()
 	for _, s := range g.services {
 		s.Tick(now)
 	}

@@ -57,7 +57,12 @@ func DescribeShortage(err error) string {
 
 // DraftShortage is like DescribeShortage, for api.Complete.Shortage.
 func (g *Agent) DraftShortage(err error) string {
-	if e, ok := errors.AsType[*headroom.Error](err); ok {
+	e, isRefusal := errors.AsType[*headroom.Error](err)
+	_, isOversized := errors.AsType[oversized](err)
+	switch {
+	case isOversized:
+		return e.Reason
+	case isRefusal:
 		return "the variables do not fit into " + g.cfg.Drafts.OwnSetting + " (" + e.Reason + ")"
 	}
 	return ""

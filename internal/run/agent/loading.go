@@ -64,6 +64,11 @@ func (g *Agent) SetLacksMemory(a *attempts.Attempt, lacks bool) {
 // A read repeats no transfer, and gets ErrReadAgain.
 // The caller must not hold the lock.
 func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
+	entry, err := g.beforeFetch(a, items, stop)
+	defer entry.afterFetch()
+	if err != nil {
+		return err
+	}
 	l := load{agent: g, attempt: a, items: map[string]*attempts.LargeItem{}, stop: stop}
 	for key, x := range items {
 		if x.Chunks() == nil {
@@ -196,6 +201,7 @@ func (l load) download(ctx context.Context, x *attempts.LargeItem, count func(by
 				return err
 			}
 			left -= len(batch)
+			l.agent.trim()
 			if err := l.agent.cfg.Chunks.Get(ctx, batch, receive); err != nil {
 				return err
 			}

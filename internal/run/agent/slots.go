@@ -17,6 +17,7 @@ import (
 func (g *Agent) Dispatch() {
 	g.tracker.Evict(g.cfg.CacheBytes)
 	g.followLoan()
+	g.evict()
 	g.startReads() // first, because the end of their turn lets a call start
 	g.startAttempts()
 	for _, p := range g.tracker.Pools() {

@@ -66,8 +66,8 @@ func noticeable(told, is, least int64) bool {
 // MustCollect is attempts.Tracker.MustCollect. The caller must hold the lock.
 func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }
 
-// TakenFromOffer is attempts.Tracker.TakenFromOffer. The caller must hold the lock.
-func (g *Agent) TakenFromOffer() int64 { return g.tracker.TakenFromOffer() }
+// HasRoomForKeeper is attempts.Tracker.HasRoomForKeeper. The caller must hold the lock.
+func (g *Agent) HasRoomForKeeper() bool { return g.tracker.HasRoomForKeeper() }
 
 // followLoan adapts the memory limit of the process to the loan for drafts. The caller must hold the lock.
 func (g *Agent) followLoan() {

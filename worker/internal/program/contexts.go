@@ -16,9 +16,6 @@ import (
 // The caller of each function in this file must hold the agent's lock.
 
 const (
-	// contextsPart divides the unbooked memory of the worker to give the size up to which the pool
-	// uses contexts.places.
-	contextsPart = 4
 	// threadsPerPlace is the part of the limit of threads for each of these places. A waiting process
 	// needs about a quarter of it.
 	threadsPerPlace = 32
@@ -26,9 +23,6 @@ const (
 	maxDisplaced = 10_000
 	// crowdedPause is the least time between two calls that get crowdedWarning.
 	crowdedPause = 10 * time.Minute
-
-	crowdedWarning = "warning: this worker cannot keep a process for each namespace, so calls are slow; " +
-		`with "farm deploy" small namespaces share processes, or give the worker more memory and a higher ulimit -n and -u`
 )
 
 // contexts is the state for the processes of namespaces without a deployment.
@@ -56,7 +50,8 @@ func (e *Executor) limitIdle() {
 	}
 }
 
-// isCrowded reports whether the processes of the ordinary slots exceed the pool. trimIdle limits the others.
+// isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory that tasks
+// need. trimIdle limits the others.
 func (e *Executor) isCrowded() bool {
 	assured := IdlePerSlot*e.cfg.Slots + e.receivers
 	if len(e.idle) <= assured {
@@ -70,10 +65,10 @@ func (e *Executor) isCrowded() bool {
 		}
 		count++
 		if !p.servesStretches() {
-			bytes += p.meter.Resident()
+			bytes += p.meter.IdlePrivate()
 		}
 	}
-	spare := e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, 0) / contextsPart
+	spare := e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, 0)
 	return count > assured+e.contexts.places || (count > assured && bytes > max(spare, 0))
 }
 
@@ -123,4 +118,17 @@ func (c *contexts) warns(namespace string) bool {
 	}
 	c.warnedAt = time.Now()
 	return true
+}
+
+// crowdedWarning returns the warning for a call whose namespace has lost its process. A deployment is no
+// remedy for a loop with stretches, because it would store after each task.
+func (x *execution) crowdedWarning() string {
+	const (
+		cause  = "warning: this worker cannot keep a process for each namespace, so calls are slow; "
+		remedy = "give the worker more memory and a higher ulimit -n and -u"
+	)
+	if x.attempt.InStretch() || x.attempt.Assign.Step.GetMayRepeat() {
+		return cause + "add workers, or " + remedy
+	}
+	return cause + `with "farm deploy" small namespaces share processes, or ` + remedy
 }

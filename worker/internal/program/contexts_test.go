@@ -38,7 +38,7 @@ func TestContextsKeepTheirOwnProcesses(t *testing.T) {
 	}{
 		"enough of both":    {places: 3, memory: 1 << 30},
 		"too few files":     {places: 2, memory: 1 << 30, warnings: 1},
-		"too little memory": {places: 3, memory: 16 << 20, warnings: 1},
+		"too little memory": {places: 3, memory: 1 << 20, warnings: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := startBoxes(t, (*gobuild.Package).Build)

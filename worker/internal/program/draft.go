@@ -63,7 +63,7 @@ func (x *execution) planKeeping() {
 // costs all rounds since the last store. The tracker limits their memory. The caller must hold the lock.
 func (x *execution) hasPlaceForKeeper() bool {
 	places := x.receivers
-	if x.attempt.Namespace.IsLargeDraft() {
+	if x.attempt.Namespace.IsLargeDraft() || x.Agent.HasRoomForKeeper() {
 		places += x.contexts.places
 	}
 	for _, other := range x.idle {

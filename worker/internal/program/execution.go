@@ -37,7 +37,7 @@ type execution struct {
 	yieldAt  time.Time        // see yield.go
 
 	method       *methodCall // nil unless the task has a namespace
-	wasDisplaced bool        // the call gets crowdedWarning
+	wasDisplaced bool        // the call gets its crowdedWarning
 
 	results     outcome.Results
 	resultBytes int
@@ -97,7 +97,8 @@ func (e *Executor) memoryOf(id identity) int64 { return cmp.Or(id.memory, e.cfg.
 // attach makes p the process of the attempt, unless it is nil. The caller must hold the lock.
 func (x *execution) attach(p *process) {
 	if p != nil {
-		x.process = p
+		x.process, p.isIdle = p, false
+		x.openEntry(p)
 		x.attempt.Watch(p, p.output, p.cpu)
 	}
 }
@@ -107,6 +108,7 @@ func (x *execution) detach() *process {
 	p := x.process
 	if p != nil {
 		x.process = nil
+		p.entry.Release(p.meter.IdlePrivate())
 		x.attempt.Unwatch(p.cpu)
 	}
 	return p
@@ -380,6 +382,7 @@ func (x *execution) dropProcess() {
 	x.Agent.Lock()
 	x.detach()
 	x.objects.evict(p, 0)
+	p.entry.Close()
 	x.Agent.Unlock()
 	p.close()
 }
@@ -391,7 +394,11 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	p.output.Resume(subprocess.OutputOf(x.Agent, a.Attempt), a.Stdout, a.Stderr)
 	p.meter.Begin()
 	before := p.remains()
+	p.entry.Begin(p.link.IsInterrupted)
 	f, spent, err := x.exchange(p)
+	if refusal := p.entry.Refusal(); refusal != nil {
+		f, err, p.killed = nil, refusal, false
+	}
 	if f != nil || err != nil {
 		p.kill()
 	}
@@ -415,7 +422,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 		p.output.Append(notice)
 	}
 	if x.wasDisplaced {
-		p.output.Append(crowdedWarning)
+		p.output.Append(x.crowdedWarning())
 	}
 	a.Stdout, a.Stderr = p.output.End(false)
 	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.

@@ -34,7 +34,7 @@ type Limits struct {
 	MemoryBytes     int64         // for a task that does not ask for memory
 	StackBytes      int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes    int64         // a process that has grown by more is not used again
-	SupplementBytes int64         // greatest memory for the namespace of a process, and for the namespaces of all waiting processes
+	SupplementBytes int64         // greatest memory for the namespace of a process
 	CacheBytes      int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
 	ValueBytes      int           // of one variable
 	DeltaBytes      int64         // that one call can change in its namespace
@@ -75,6 +75,7 @@ func (e *Executor) closeIdle() {
 	e.idle = nil
 	for _, p := range idle {
 		e.objects.evict(p, 0)
+		p.entry.Close()
 	}
 	e.Agent.Unlock()
 	for _, p := range idle {

@@ -2,6 +2,7 @@ package program
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -245,7 +246,8 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 	if err := c.fetchFields(largeItems{key: m.large[key]}); err != nil { // the worker may have loaded the namespace again
 		return nil, 0, err
 	}
-	if err := headroom.Check(m.large[key].PatchBytes(edits)); err != nil {
+	newChunks := m.large[key].PatchBytes(edits)
+	if err := cmp.Or(c.entry.Receive(newChunks, int64(edits.NewBytes())), headroom.Check(newChunks)); err != nil {
 		return nil, 0, err
 	}
 	large := m.large[key].Patch(edits)
@@ -268,6 +270,11 @@ func (c *exchange) takeChange(body []byte) error {
 	}
 	heads := namespace.UnitHeads(change.Unit, r.binding.Types)
 	key := keyOf(change.Unit[0])
+	if size := int64(len(change.Data)); size >= outcome.LargeResponse {
+		if err := c.entry.Receive(size, size); err != nil {
+			return err
+		}
+	}
 	var item []byte
 	if err := headroom.Use(int64(len(change.Data)), func() { item = append(heads[0], change.Data...) }); err != nil {
 		return err

@@ -309,7 +309,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 		c.VotesToStop = x.method.votesToStop
 		x.subtasks.addTo(c)
 		report.Process, report.Kept, report.Held = x.process, x.method.kept, x.process.heldBytes
-		report.Resident = x.process.meter.Growth()
+		report.Resident, report.Fresh = x.process.meter.Growth(), x.process.meter.FreshPrivate
 		if !c.Removes {
 			x.method.addChanges(&report, x.process.receiver)
 		}

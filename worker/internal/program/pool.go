@@ -82,12 +82,11 @@ func (e *Executor) takeIdle(id identity) *process {
 
 // putIdle adds a process to the pool. If the pool is full, another process ends.
 func (e *Executor) putIdle(p *process) {
-	p.idleSince = time.Now()
+	p.isIdle, p.idleSince = true, time.Now()
 	e.idle = append(e.idle, p)
 	surplus := e.surplus(p)
 	e.dropIdle(func(p *process) bool { return e.Closing() || p == surplus })
 	e.limitIdle()
-	e.limitSupplements()
 	e.freeBookedMemory()
 }
 
@@ -167,6 +166,7 @@ func (e *Executor) dropIdle(unwanted func(*process) bool) {
 // end ends a process that neither the pool nor an attempt has.
 func (e *Executor) end(p *process) {
 	e.objects.evict(p, 0)
+	p.entry.Close()
 	p.child.Kill()
 	e.Go(p.close)
 }

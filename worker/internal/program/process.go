@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/gcpace"
+	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox"
@@ -45,6 +46,7 @@ type process struct {
 	places  round.Pipe
 	output  *subprocess.Output
 	meter   *subprocess.Meter
+	entry   *agent.Entry // nil unless it calls methods
 
 	ready        bool              // it has sent its first frame
 	canYield     bool              // its runtime knows Request.YieldAfter
@@ -75,6 +77,7 @@ type process struct {
 	reads atomic.Uint64 // counts the beginning and the end of each wait for a frame of a call
 
 	// The agent's lock guards these fields.
+	isIdle     bool
 	idleSince  time.Time
 	draft      attempts.DraftRef // of its last call in a stretch
 	inOwnSlot  bool              // its last call had a slot of its deployment

@@ -2,13 +2,13 @@ package program
 
 import (
 	"runtime"
+	"time"
 
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/wire"
-	"farm/internal/work/slow"
 	"farm/worker/internal/subprocess"
 )
 
@@ -87,7 +87,14 @@ func (c *exchange) enterPhase(body []byte) error {
 	if err := c.setSupplement(supplement); err != nil {
 		return err
 	}
-	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, gcpace.HeapGoal(c.memory+max(supplement, c.leastSupplement()))), nil)
+	began := time.Now()
+	room, err := c.entry.Enter(phase, held, c.link.IsInterrupted)
+	if err != nil {
+		return err
+	}
+	c.link.Extend(time.Since(began))
+	goal := gcpace.HeapGoal(c.memory + max(supplement, c.leastSupplement()))
+	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, min(goal, room)), nil)
 }
 
 func (p *process) isOversized(maxSupplement int64) bool {
@@ -103,34 +110,4 @@ func (x *execution) fitsNamespace(p *process) bool {
 		return !p.isOversized(x.maxSupplement())
 	}
 	return p.supplement == x.leastSupplement()
-}
-
-// limitSupplements ends the processes that have waited longest, until the measured supplements of the others fit into Limits.SupplementBytes.
-// Those that serve stretches stay. The caller must hold the lock.
-func (e *Executor) limitSupplements() {
-	var sum int64
-	for _, p := range e.idle {
-		sum += p.measuredSupplement()
-	}
-	if sum <= e.cfg.Limits.SupplementBytes {
-		return
-	}
-	e.dropIdle(func(p *process) bool {
-		supplement := p.measuredSupplement()
-		if supplement == 0 || sum <= e.cfg.Limits.SupplementBytes || p.servesStretches() {
-			return false
-		}
-		sum -= supplement
-		if p.receiver != nil {
-			p.receiver.namespace.Unload(slow.Memory)
-		}
-		return true
-	})
-}
-
-func (p *process) measuredSupplement() int64 {
-	if !p.measures {
-		return 0
-	}
-	return p.supplement
 }

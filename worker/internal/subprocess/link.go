@@ -95,6 +95,9 @@ const (
 // Link carries the frames between the worker and a child. An exchange is a request with all frames up to its response.
 // One goroutine reads; any goroutine can call Write and Interrupt.
 type Link struct {
+	// Admit is called before Read allocates a large frame, and can refuse it. It can be nil.
+	Admit func(bytes int64) error
+
 	requests  *quietpipe.Pipe
 	responses *quietpipe.Pipe
 	reader    *bufio.Reader // reads from responses
@@ -255,6 +258,11 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 		if budget != nil {
 			reserved = l.reserve(budget, int64(n))
 		}
+		if l.Admit != nil {
+			if err := l.Admit(int64(n)); err != nil {
+				return nil, err
+			}
+		}
 		return outcome.Allocate(n)
 	})
 	if err != nil {
@@ -295,13 +303,16 @@ func (l *Link) ReserveMore(budget *outcome.Budget, reserved, more int64) int64 {
 // does not count towards the timeout of the exchange, and an interruption ends it.
 func (l *Link) reserve(budget *outcome.Budget, n int64) int64 {
 	began := time.Now()
-	taken := budget.Reserve(n, func() bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.interruption != NotInterrupted
-	})
+	taken := budget.Reserve(n, l.IsInterrupted)
 	l.Extend(time.Since(began))
 	return taken
+}
+
+// IsInterrupted reports whether the attempt has been interrupted.
+func (l *Link) IsInterrupted() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.interruption != NotInterrupted
 }
 
 // Extend adds a time for which the child has waited for the worker to the deadline of the exchange.

@@ -42,11 +42,13 @@ func (s Size) exceeds(limit Size) bool { return s.Resident > limit.Resident || s
 // Meter is what the worker remembers about the memory of a child, in bytes. Size, CPU, Sample and Exceeded are safe
 // for concurrent use with the other methods.
 type Meter struct {
-	Fresh Size // before the first attempt
+	Fresh        Size  // before the first attempt
+	FreshPrivate int64 // likewise, see Private
 
 	reader    *procfs.Reader
 	floor     int64        // the kernel's peak after the last reset
 	mapped    int64        // at that time
+	files     int64        // the pages of files at that time, which children share
 	grown     int64        // by how much the attempt that has just ended has raised mapped
 	unread    int64        // allocated by ended attempts since the last reset
 	allocated int64        // allocated by the current attempt, as far as the child has reported it
@@ -60,6 +62,7 @@ func NewMeter(reader *procfs.Reader) *Meter { return &Meter{reader: reader} }
 // Ready records the size of a child that waits for its first attempt.
 func (m *Meter) Ready() {
 	m.Fresh = m.Size()
+	m.FreshPrivate = m.Private()
 	m.mapped = m.Fresh.Mapped
 	m.resetPeak(m.Fresh.Resident)
 }
@@ -75,10 +78,12 @@ func (m *Meter) CPU() time.Duration { return m.reader.CPU() }
 
 // resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits that.
 func (m *Meter) resetPeak(high int64) {
-	if m.reader.ResetPeak() {
-		high = m.Size().Resident
+	isReset := m.reader.ResetPeak()
+	private, files := m.reader.Shares()
+	if isReset {
+		high = private + files
 	}
-	m.floor, m.unread = high, 0
+	m.floor, m.files, m.unread = high, files, 0
 }
 
 // Begin prepares the meter for an attempt.
@@ -96,6 +101,15 @@ func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.floor + m.unread }
+
+// Private measures the memory that the child shares with no other process. It is safe for concurrent use.
+func (m *Meter) Private() int64 {
+	private, _ := m.reader.Shares()
+	return private
+}
+
+// IdlePrivate estimates the result of Private for an idle child, without asking the kernel.
+func (m *Meter) IdlePrivate() int64 { return max(m.Resident()-m.files, 0) }
 
 // Growth returns the part of Resident that an unused child did not have.
 func (m *Meter) Growth() int64 { return max(m.Resident()-m.Fresh.Resident, 0) }

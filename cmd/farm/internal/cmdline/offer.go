@@ -21,7 +21,7 @@ func OfferFlags(o *offer.Offer) []cli.Flag {
 	}
 	return []cli.Flag{
 		&cli.IntFlag{Name: "cpus", Usage: "offer `N` CPUs to tasks (default: those that this process may use)", Destination: &o.CPUs},
-		&cli.GenericFlag{Name: "memory", Usage: "offer `SIZE` of memory to tasks, such as 30GiB (default: what this process may use, less a reserve)",
+		&cli.GenericFlag{Name: "memory", Usage: "offer `SIZE` of memory to tasks, such as 30GiB, and keep the namespaces within it (default: what this process may use, less a reserve)",
 			Value: Setter(func(text string) (err error) {
 				o.Memory, err = resources.ParseSize(text)
 				return invalid(err)

@@ -53,6 +53,8 @@ type workerOptions struct {
 	join    []string
 	token   *credential.Token
 	log     *slog.Logger
+
+	limitsMemory bool // the operator has stated --memory
 }
 
 func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
@@ -140,6 +142,7 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 		o.offer = o.offer.WithAllocatedGPUs(os.LookupEnv)
 	}
 	offerErr := o.offer.Check()
+	o.limitsMemory = o.offer.Memory > 0
 	o.offer, o.slots = o.machine.Complete(o.offer, o.slots, offer.WorkerReserve)
 	switch {
 	case offerErr != nil:
@@ -189,7 +192,7 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 		}})
 	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: label.Capabilities(o.labels),
 		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil },
-		CPUs: o.offer.CPUs, Memory: o.offer.Memory, Resources: o.offer.Units, Allow: o.allow,
+		CPUs: o.offer.CPUs, Memory: o.offer.Memory, LimitsMemory: o.limitsMemory, Resources: o.offer.Units, Allow: o.allow,
 		Limits: worker.Limits{DrainTimeout: o.drainTimeout, Patience: o.patience}, Logger: o.log})
 	if err != nil {
 		return err

@@ -145,9 +145,25 @@ func (g *Gauge) BeforeStoring() {
 	if g == nil || g.phase == Storing {
 		return
 	}
-	if g.stored >= smallStoredBytes || g.read().allocated-g.allocated >= smallNewBytes {
+	r := g.read()
+	if g.stored < smallStoredBytes && r.allocated-g.allocated < smallNewBytes {
+		return
+	}
+	g.phase, g.announced = Storing, g.Held()
+	g.setGoal(g.announce(Storing, max(r.inUse-g.empty, 0))) // all that may be new variables
+	if g.fitGoal() {
 		g.enter(Storing)
 	}
+}
+
+// fitGoal returns the garbage to the system if the process exceeds its goal, and reports whether it did.
+// The Go runtime would notice a lower goal only after the next large allocation.
+func (g *Gauge) fitGoal() bool {
+	exceeds := g.goal > 0 && g.read().retained > g.goal
+	if exceeds {
+		g.measureExactly()
+	}
+	return exceeds
 }
 
 // BeforeRunning ends the phases Loading and Storing, and announces a measurement that has grown.
@@ -168,10 +184,14 @@ func (g *Gauge) Settle() {
 		debug.FreeOSMemory()
 	}
 	g.enter(Running)
+	g.fitGoal()
 }
 
 // End measures the process after a task, and returns the bytes that the task has allocated.
 func (g *Gauge) End() (allocated int64) {
+	if g.phase == Storing { // the worker is about to take its copy of the changes
+		g.fitGoal()
+	}
 	total := g.measure().allocated
 	allocated, g.allocated = total-g.allocated, total
 	switch {

@@ -72,8 +72,8 @@ func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
 
 // Contexts returns the number of waiting processes with a namespace beyond Receivers, for a worker with
-// spare memory. Their files are at most a sixth of the limit, and Grant sets them aside.
-func (l Limit) Contexts() int { return min(max(int(l)-contextsAbove, 0)/(6*PerProgram), maxContexts) }
+// spare memory. Their files are at most a quarter of the limit, and Grant sets them aside.
+func (l Limit) Contexts() int { return min(max(int(l)-contextsAbove, 0)/(4*PerProgram), maxContexts) }
 
 // SlotProcesses returns the number of processes for the slots of all deployments. Their open files count against the node's
 // own part, as with Receivers. They take at most a sixteenth of the limit, so a low limit permits very few processes.

@@ -42,7 +42,7 @@ func TestGrantsForEightSlots(t *testing.T) {
 
 // The reference of workers has these figures.
 func TestProcessesForNamespaces(t *testing.T) {
-	for l, want := range map[Limit]int{1024: 2, 4096: 8, 20_000: 370, 65_536: 1088} {
+	for l, want := range map[Limit]int{1024: 2, 4096: 8, 20_000: 536, 65_536: 1088} {
 		if got := l.Receivers() + l.Contexts(); got != want {
 			t.Errorf("%d: %d, want %d", l, got, want)
 		}

@@ -126,6 +126,7 @@ type Report struct {
 	Held    int64 // with Kept: the memory that the process has measured for the namespace, in bytes
 	// Resident, with Kept, is the growth of the process since its start, in bytes. It includes garbage.
 	Resident int64
+	Fresh    int64 // with Kept: the private memory of that process at its start, in bytes
 
 	inherited  []chunk.Chunk // further chunks, which earlier versions have; they are uploaded only if the farm misses any
 	itemChunks int           // number of Chunks at the end that SetChanges has added

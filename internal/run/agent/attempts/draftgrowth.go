@@ -16,19 +16,21 @@ const runtimeBytes = 2 << 20
 type keeperMemory struct {
 	held     int64 // as in Report
 	resident int64 // as in Report
+	fresh    int64 // as in Report
 	encoded  int64 // held at the last time when the items had all variables
 }
 
 // MustCollect reports whether the keeper of an attempt must collect its garbage after the task. The
 // first task of a draft always does, because growth counts from its measurement.
 func (t *Tracker) MustCollect(a *Attempt) bool {
-	mayExceed := t.Limits.Offered > 0 && t.drafts.open+t.drafts.unmeasured > t.variableLimit()
-	return a.Keeper() == nil || mayExceed
+	d := &t.drafts
+	mayExceed := d.open+d.unmeasured > t.variableLimit() || t.peakOf(d.open, d.mostChanging)+2*d.unmeasured > t.Limits.Plan()
+	return a.Keeper() == nil || (t.Limits.Offered > 0 && mayExceed)
 }
 
 // record follows the report of a task whose process has kept its changes.
 func (m *keeperMemory) record(r *Report, isNewKeeper bool) {
-	m.held, m.resident = r.Held, r.Resident
+	m.held, m.resident, m.fresh = r.Held, r.Resident, max(r.Fresh, m.fresh)
 	if isNewKeeper {
 		m.encoded = r.Held
 	}
@@ -39,9 +41,24 @@ func (m *keeperMemory) record(r *Report, isNewKeeper bool) {
 // exceed the size of the items, because maps take much more memory than their encoding. Memory that was
 // added since the last encoding counts in full, because it has no second copy before the store.
 func (ns *CachedNamespace) variableBytes() int64 {
+	old, added := ns.splitHeld()
+	return max(ns.ItemBytes, old/2) + added
+}
+
+// splitHeld divides the memory of the keeper into what it had at the last encoding, and the rest.
+func (ns *CachedNamespace) splitHeld() (old, added int64) {
 	held := max(ns.memory.held-runtimeBytes, 0)
-	old := min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))
-	return max(ns.ItemBytes, old/2) + held - old
+	old = min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))
+	return old, held - old
+}
+
+// changingBytes estimates the variables that the store of an open draft will encode.
+func (ns *CachedNamespace) changingBytes() int64 {
+	if !ns.hasOpenDraft() {
+		return 0
+	}
+	_, added := ns.splitHeld()
+	return min(ns.changedBytes, ns.ItemBytes) + added
 }
 
 // unmeasuredBytes returns the memory of the keeper that is either garbage or growth.

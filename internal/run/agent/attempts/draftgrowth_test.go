@@ -42,15 +42,31 @@ func TestKeepersCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
 	want("b1", false)
 }
 
-func TestStoresTakeTurnsWhenTheOfferIsNearlyFull(t *testing.T) {
-	for bytes, isParallel := range map[int64]bool{15 * mib: true, 20 * mib: false} {
+// Both loops have 40 % of the offer, but only the one that changes its variables needs much memory to store them.
+func TestDraftsLeaveRoomForTheirStore(t *testing.T) {
+	for changed, shortage := range map[int]string{mib: "", 39 * mib: "to keep and store 40 MiB of variables, but its --memory is 100 MiB"} {
 		m := newMemoryTest(t)
-		m.Evict(100 * mib)
-		m.keep("a1", bytes)
-		m.keep("a2", bytes)
-		m.next("a1", true)
-		if got := m.next("a2", true) != nil; got != isParallel {
-			t.Errorf("two stores of %d MiB run together: %v", bytes/mib, got)
-		}
+		m.Limits.IsStated = true
+		m.runOrdinary("a1", variableOf(changed))
+		m.wantShortage(m.keep("a1", 40*mib), shortage)
 	}
+}
+
+func TestLoopStoresForANamespaceThatWaits(t *testing.T) {
+	m := newMemoryTest(t)
+	m.keep("a1", 40*mib)
+	if m.IsCrowdedByDrafts(40*mib) || !m.IsCrowdedByDrafts(60*mib) {
+		t.Errorf("the drafts count with %+v", m.drafts.draftBytes)
+	}
+	m.Awaited = 60 * mib
+	m.wantShortage(m.keep("a1", 40*mib), "another namespace waits for 60 MiB of its --memory")
+}
+
+func TestKeepersThatOutgrowAStatedMemoryAreLost(t *testing.T) {
+	m := newMemoryTest(t)
+	m.Limits.IsStated = true
+	m.keep("a1", 10*mib)
+	m.keep("a1", 90*mib)
+	m.Evict(0)
+	m.wantLoss("a1", "its --memory of 100 MiB")
 }

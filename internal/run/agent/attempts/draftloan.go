@@ -35,19 +35,6 @@ func (l *DraftLimits) pinnedLimit() (bytes int64, setting string) {
 // Loan returns the bytes by which the worker's own process may exceed its limit. A third is for garbage.
 func (t *Tracker) Loan() int64 { return t.drafts.borrowed + t.drafts.borrowed/2 }
 
-// TakenFromOffer returns the part of the offer that the worker's own process uses for pinned bytes.
-// Without --own-memory it needs no loan, but the offer is nearly the whole machine. So all pinned bytes
-// count, once they exceed the cache. They count twice, because Go lets the heap double.
-func (t *Tracker) TakenFromOffer() int64 {
-	switch d := &t.drafts; {
-	case t.Limits.isApart:
-		return t.Loan()
-	case d.pinned > d.cacheBytes:
-		return 2 * d.pinned
-	}
-	return 0
-}
-
 // updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. It also
 // borrows for a further draft in each slot, because the changes of a task arrive before they count as pinned.
 //

@@ -44,18 +44,6 @@ func TestLoanEndsAtTheLimitOfTheMachine(t *testing.T) {
 	}
 }
 
-func TestPinnedDraftsTakeFromTheOfferWithoutALoan(t *testing.T) {
-	m := newMemoryTest(t)
-	m.Evict(15 * mib)
-	for i, want := range []int64{0, 40} {
-		m.pin(fmt.Sprint("a", i), 10*mib)
-		if got := m.TakenFromOffer() / mib; got != want {
-			t.Errorf("%d drafts take %d MiB, want %d", i+1, got, want)
-		}
-	}
-}
-
-// The worker has four slots.
 func TestLoanPrecedesTheNextDrafts(t *testing.T) {
 	m := newMemoryTest(t)
 	m.Limits.Offered, m.Limits.Own = 1000*mib, 40*mib

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// A draft is work, so it does not compete with the cache of namespaces. It has two limits of its own:
+// A draft is work, so the worker's account (package agent) never evicts it. The tracker makes the loop
+// store while the drafts and their largest store still fit into that account, and into two further limits:
 //
 //   - A process has each variable twice, encoded and decoded. So the variables of all drafts get
 //     draftPercent of the memory that the worker offers, less what other tasks really use of their
@@ -27,11 +28,18 @@ const (
 	// LargeDraftBytes is the size from which a namespace takes more memory than its process does.
 	// Executors have further places for the keepers of such drafts.
 	LargeDraftBytes = 4 << 20
+	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory. The account
+	// uses half of it. The rest is for the worker's own process, its unused children, and the growth of a
+	// process between two measurements.
+	ReserveBytes = 128 << 20
+	// keeperBytes is the garbage that the keeper of a small namespace has before Go collects it.
+	keeperBytes = 2 << 20
 )
 
 // DraftLimits has the memory for drafts, in bytes. A zero means no limit.
 type DraftLimits struct {
 	Offered    int64  // the worker's --memory
+	IsStated   bool   // the operator has set Offered, so the worker refuses a namespace that exceeds it
 	Own        int64  // for pinned bytes
 	OwnSetting string // names the source of Own for the user
 
@@ -40,6 +48,12 @@ type DraftLimits struct {
 	maxLoan     int64 // for pinned bytes beyond Own
 	loanSetting string
 }
+
+// Plan returns the bytes up to which the worker plans the memory of its namespaces.
+func (l *DraftLimits) Plan() int64 { return l.Offered + ReserveBytes/4 }
+
+// Ceiling returns the bytes beyond which the measured memory of the namespaces must not stay.
+func (l *DraftLimits) Ceiling() int64 { return l.Offered + ReserveBytes/2 }
 
 // BookedUse is the memory that running attempts really use of their requests, in bytes.
 type BookedUse struct {
@@ -64,6 +78,8 @@ type draftBytes struct {
 	open       int64 // the part in open drafts
 	pinned     int64 // items of open drafts that only this worker has
 	unmeasured int64 // further memory of their keepers, see draftgrowth.go
+	held       int64 // measured memory of their keepers
+	overhead   int64 // memory that these would have without variables
 }
 
 func (b *draftBytes) add(other draftBytes, sign int64) {
@@ -71,6 +87,8 @@ func (b *draftBytes) add(other draftBytes, sign int64) {
 	b.open += sign * other.open
 	b.pinned += sign * other.pinned
 	b.unmeasured += sign * other.unmeasured
+	b.held += sign * other.held
+	b.overhead += sign * other.overhead
 }
 
 // draftMemory is the part of a Tracker that limits its drafts.
@@ -86,6 +104,8 @@ type draftMemory struct {
 	cacheBytes  int64 // as in the last call of Evict
 	borrowed    int64 // for pinned bytes beyond DraftLimits.Own
 	mostPinned  int64 // of one namespace, since the worker last had no pinned bytes
+	// mostChanging is the greatest result of changingBytes since the worker last had no open draft.
+	mostChanging int64
 
 	// The last stretch that the worker has given up for lack of memory.
 	lostStretch uint64
@@ -128,21 +148,17 @@ func (d *draftMemory) removeMember(ns *CachedNamespace) {
 	}
 }
 
-// measureDraft returns the memory of a namespace in stretches, and the bytes that its large items lack.
-func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
+// measureDraft returns the memory of a namespace in stretches.
+func (ns *CachedNamespace) measureDraft() (b draftBytes) {
 	if !ns.inStretches() {
-		return b, 0
+		return b
 	}
 	b.all = ns.variableBytes()
 	isOpen := ns.hasOpenDraft()
 	pinned := ns.ItemBytes
 	for key, x := range ns.Large {
-		rest := int64(x.Size() - len(x.beginning))
-		if x.Chunks() == nil {
-			absent += rest
-		}
 		if !ns.hasDrafted(key) {
-			pinned -= rest
+			pinned -= int64(x.Size() - len(x.beginning))
 		}
 	}
 	if isOpen {
@@ -151,7 +167,10 @@ func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
 	if isOpen && !ns.draft.storing {
 		b.pinned = pinned
 	}
-	return b, absent
+	if isOpen && ns.draft.keeper != nil {
+		b.held, b.overhead = ns.memory.held, ns.memory.fresh+keeperBytes
+	}
+	return b
 }
 
 // hasDrafted reports whether the farm lacks the present item of a key, because it belongs to a draft.
@@ -169,6 +188,29 @@ func (t *Tracker) variableLimit() int64 {
 	return min(free*draftPercent/100, max(free-t.Booked.Rounds, 0)/2)
 }
 
+// peakOf estimates the memory of drafts with so many bytes of variables, while a store encodes the given part of them.
+func (t *Tracker) peakOf(variables, changing int64) int64 {
+	copies := int64(2) // in the keeper and in the worker
+	if t.Limits.isApart {
+		copies = 1
+	}
+	pinned := min(t.drafts.pinned, variables)
+	return 2*(variables-pinned) + pinned + t.drafts.overhead + copies*changing
+}
+
+// HasRoomForKeeper reports whether a further small draft can have a process of its own. The processes
+// leave a third of their memory free, so that the variables can grow.
+func (t *Tracker) HasRoomForKeeper() bool {
+	d := &t.drafts
+	return t.Limits.Offered == 0 || t.peakOf(d.all, d.mostChanging)+d.overhead/2 < t.Limits.Offered
+}
+
+// IsCrowdedByDrafts reports whether an attempt that needs so many bytes would fit after the stores of all loops.
+func (t *Tracker) IsCrowdedByDrafts(bytes int64) bool {
+	drafts := t.peakOf(t.drafts.open, 0)
+	return drafts >= LargeDraftBytes && t.drafts.open > 0 && bytes+drafts > t.Limits.Plan()
+}
+
 // exceedsOffer reports whether the processes for so many bytes of variables do not fit at all.
 func (t *Tracker) exceedsOffer(bytes int64) bool {
 	return t.Limits.Offered > 0 && 2*bytes > t.Limits.Offered-t.Booked.Foreign
@@ -182,6 +224,12 @@ func (t *Tracker) lackOfOffer(bytes int64) string {
 		text += fmt.Sprintf(" while tasks use %d MiB", used>>20)
 	}
 	return text
+}
+
+// lackForStore explains why drafts leave no room for their largest store.
+func (t *Tracker) lackForStore(bytes, changing int64) string {
+	return fmt.Sprintf("its loops need %d MiB to keep and store %d MiB of variables, but its --memory is %d MiB",
+		t.peakOf(bytes, changing)>>20, bytes>>20, t.Limits.Offered>>20)
 }
 
 func (t *Tracker) lackOfOwnMemory() string {
@@ -200,11 +248,14 @@ func (t *Tracker) refuseIfFull(a *Attempt) {
 }
 
 // relieve gives up the stretch with the largest draft if the worker cannot wait for a store: another
-// task uses the memory that it was promised, or the worker's own process could run out of memory.
+// task uses the memory that it was promised, the keepers have outgrown the account within one round, or
+// the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch d := &t.drafts; {
 	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
+		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
+	case t.Limits.IsStated && d.held+t.PinnedShare() > t.Limits.Ceiling():
 		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
 	case maxPinned > 0 && d.pinned > maxPinned+maxPinned/3:
 		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
@@ -255,9 +306,16 @@ func (t *Tracker) limitMembers(limit int64) {
 
 // shed frees the chunks of a namespace in stretches, as far as the farm has them.
 func (t *Tracker) shed(ns *CachedNamespace) {
+	if ns.running == nil {
+		t.dropChunks(ns)
+	}
+}
+
+// dropChunks is shed for a namespace whose chunks no executor is using.
+func (t *Tracker) dropChunks(ns *CachedNamespace) {
 	hasChanges := func(a *Attempt) bool { return !a.InStretch() || a.stores }
 	isRead := t.reads.copies[ns.Name] != nil // the copy can share the items
-	if ns.running != nil || isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
+	if isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
 		return
 	}
 	for key, x := range ns.Large {

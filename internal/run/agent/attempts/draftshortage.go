@@ -1,6 +1,10 @@
 package attempts
 
-import "farm/api"
+import (
+	"fmt"
+
+	"farm/api"
+)
 
 // If the drafts on a worker exceed a limit of draftmemory.go, its reports name that shortage. The loop
 // then stores after the present round, so it loses nothing, and goes on with ordinary rounds.
@@ -35,14 +39,17 @@ func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
 
 // nameShortage completes the report of a task whose loop has stretches. The namespace has its changes.
 func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
-	switch c := a.report.Complete; {
+	switch c, ns := a.report.Complete, a.Namespace; {
 	case c.Ending == api.Ending_DRAFT_LOST && a.InStretch() && a.stretch == t.drafts.lostStretch:
 		c.Shortage = t.drafts.lostBecause
-	case c.Ending != api.Ending_SUCCESS, a.stores:
+	case c.Ending != api.Ending_SUCCESS:
+	case a.stores:
+		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 	case a.InStretch():
 		c.Shortage = t.shortageOf(t.drafts.open)
 	default:
-		c.Shortage = t.shortageOf(t.drafts.open + t.measureRound(a.Namespace, place))
+		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
+		c.Shortage = t.shortageWith(t.drafts.open+t.measureRound(ns, place), max(t.drafts.mostChanging, ns.changedBytes))
 	}
 }
 
@@ -63,12 +70,21 @@ func (t *Tracker) measureRound(ns *CachedNamespace, place *api.StepPlace) int64 
 
 // shortageOf explains why stretches with so many bytes of variables do not fit, or returns "".
 func (t *Tracker) shortageOf(bytes int64) string {
+	return t.shortageWith(bytes, t.drafts.mostChanging)
+}
+
+// shortageWith is shortageOf for a given size of the largest store.
+func (t *Tracker) shortageWith(bytes, changing int64) string {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch {
 	case t.Limits.Offered > 0 && bytes > t.variableLimit():
 		return t.lackOfOffer(bytes)
 	case maxPinned > 0 && t.drafts.pinned > maxPinned:
 		return t.lackOfOwnMemory()
+	case t.Limits.IsStated && t.peakOf(bytes, changing) > t.Limits.Plan():
+		return t.lackForStore(bytes, changing)
+	case t.Awaited > 0 && t.drafts.open > 0:
+		return fmt.Sprintf("another namespace waits for %d MiB of its --memory of %d MiB", t.Awaited>>20, t.Limits.Offered>>20)
 	}
 	return ""
 }

@@ -7,18 +7,13 @@ import "slices"
 // A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
 
 // mayEncode reports whether a keeper can begin to encode its draft for a store. All running stores must
-// fit into the cache together. They must also fit into the offer, because each adds a third copy of the
-// variables to its keeper.
+// fit into the cache together.
 //
 // A store waits only while another store is under way. It never waits just for tasks of ordinary
 // rounds, because these can take longer than a drain.
 func (t *Tracker) mayEncode(a *Attempt) bool {
 	d, bytes := &t.drafts, a.Namespace.variableBytes()
-	room := d.cacheBytes
-	if t.Limits.Offered > 0 {
-		room = min(room, t.Limits.Offered-2*d.all)
-	}
-	mustWait := d.storeBytes+bytes > room && slices.ContainsFunc(d.stores, (*Attempt).Stores)
+	mustWait := d.storeBytes+bytes > d.cacheBytes && slices.ContainsFunc(d.stores, (*Attempt).Stores)
 	return t.beginStore(a, bytes, mustWait)
 }
 

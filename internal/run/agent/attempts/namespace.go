@@ -36,6 +36,7 @@ type CachedNamespace struct {
 	loads        map[string]variableLoad    // by the keys of large variables
 	fetching     bool
 	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
+	loadedBytes  int64 // likewise for Tracker.LoadedBytes
 	recent       *list.Element
 	draft        *draft  // nil unless a stretch has changed the namespace, see draft.go
 	sprinter     *member // nil unless the draft is in a sprint, see sprint.go
@@ -43,6 +44,7 @@ type CachedNamespace struct {
 	// See draftmemory.go.
 	member       *list.Element // in draftMemory.members, or nil
 	memory       keeperMemory
+	changedBytes int64      // the most that one task or store of a loop has changed
 	countedDraft draftBytes // as counted in Tracker.drafts
 
 	queue     []*Attempt // waiting attempts, in the leader's order
@@ -308,6 +310,8 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	delete(t.namespaces, ns.Name)
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
+	t.LoadedBytes -= ns.loadedBytes
+	ns.loadedBytes = 0
 	t.drafts.add(ns.countedDraft, -1)
 	t.drafts.removeMember(ns)
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
@@ -326,12 +330,21 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
-	drafted, absent := ns.measureDraft()
+	drafted, absent := ns.measureDraft(), ns.absentBytes()
 	t.drafts.add(ns.countedDraft, -1)
 	t.drafts.add(drafted, 1)
 	t.drafts.mostPinned = max(t.drafts.mostPinned, drafted.pinned)
 	ns.countedDraft = drafted
-	n := ns.ItemBytes - absent + NamespaceBytes + int64(len(ns.Items))*64
+	t.drafts.mostChanging = max(t.drafts.mostChanging, ns.changingBytes())
+	if t.drafts.open == 0 {
+		t.drafts.mostChanging = 0
+	}
+	n := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*64
+	t.LoadedBytes += n - absent - ns.loadedBytes
+	ns.loadedBytes = n - absent
+	if ns.inStretches() {
+		n -= absent
+	}
 	t.MemoryBytes += n - ns.countedBytes
 	ns.countedBytes = n
 }

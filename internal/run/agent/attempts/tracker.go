@@ -35,6 +35,8 @@ type Tracker struct {
 	NoChunks    bool   // return attempts in namespaces with large values, because the worker cannot read them
 	Returned    uint64 // number of returned attempts
 	MemoryBytes int64  // estimated memory of all namespaces, in bytes
+	LoadedBytes int64  // the same without the large variables that only the farm has
+	Awaited     int64  // bytes for which an attempt waits until the drafts are stored
 	Limits      DraftLimits
 	Booked      BookedUse // as last measured
 

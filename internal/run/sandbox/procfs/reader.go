@@ -50,18 +50,28 @@ func (r *Reader) lock() bool {
 
 // Size returns Status.Resident and Status.Mapped. It is several times faster than Status.
 func (r *Reader) Size() (resident, mapped int64) {
+	sizes := r.sizes()
+	return sizes[1], sizes[5]
+}
+
+// Shares divides Status.Resident into the memory that only the child has, and the pages of files.
+func (r *Reader) Shares() (private, files int64) {
+	sizes := r.sizes()
+	return sizes[1] - sizes[2], sizes[2]
+}
+
+// sizes returns these fields of statm in bytes: all, resident, shared, code, 0, data with the stack.
+func (r *Reader) sizes() (sizes [6]int64) {
 	if !r.lock() {
-		return 0, 0
+		return sizes
 	}
 	defer r.mu.Unlock()
-	var pages [6]int64 // all, resident, shared, code, 0, data with the stack
 	rest := r.buf[:readStart(r.statm, r.buf[:])]
-	for i := range pages {
-		pages[i] = number(rest)
+	for i := range sizes {
+		sizes[i] = number(rest) * int64(os.Getpagesize())
 		_, rest, _ = bytes.Cut(rest, []byte{' '})
 	}
-	pageBytes := int64(os.Getpagesize())
-	return pages[1] * pageBytes, pages[5] * pageBytes
+	return sizes
 }
 
 // Status returns the present status of the child.

@@ -1,0 +1,33 @@
+package gcpace
+
+import (
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+)
+
+// leastTrimmed is the garbage in bytes that is worth a collection.
+const leastTrimmed = 8 << 20
+
+// Trimmer keeps the garbage of a process within a limit that changes from moment to moment. The zero
+// value is ready, and is safe for concurrent use.
+type Trimmer struct {
+	mu        sync.Mutex
+	allocated int64 // at the last collection
+	mostLive  int64 // since then
+}
+
+// Trim returns the garbage to the system if the process has more than limit bytes. live is the part of
+// them that the caller knows to be in use. A fall of that number shows garbage without allocations.
+func (t *Trimmer) Trim(limit, live int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	samples := [...]metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(samples[:])
+	retained, allocated := int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), int64(samples[2].Value.Uint64())
+	t.mostLive = max(t.mostLive, live)
+	if retained > limit && allocated-t.allocated+t.mostLive-live >= leastTrimmed {
+		debug.FreeOSMemory()
+		t.allocated, t.mostLive = allocated, live
+	}
+}

@@ -1,0 +1,84 @@
+package attempts
+
+// This file has what the worker's account (package agent) needs to know about the cache, and to free it.
+
+// LoadedBytes returns the memory of the namespace in the worker's own process.
+func (ns *CachedNamespace) LoadedBytes() int64 { return ns.loadedBytes }
+
+// ChangedBytes returns the most bytes that one task or store of a loop has changed in the namespace.
+func (ns *CachedNamespace) ChangedBytes() int64 { return ns.changedBytes }
+
+// absentBytes returns the bytes that the large items lack.
+func (ns *CachedNamespace) absentBytes() (bytes int64) {
+	for _, x := range ns.Large {
+		if x.Chunks() == nil {
+			bytes += int64(x.Size() - len(x.beginning))
+		}
+	}
+	return bytes
+}
+
+// Recount follows the download of large variables.
+func (t *Tracker) Recount(ns *CachedNamespace) { t.updateMemory(ns) }
+
+// IsApart reports whether the worker's own process has memory apart from the offer, see AllowLoan.
+func (l *DraftLimits) IsApart() bool { return l.isApart }
+
+// TakenFromOffer returns the part of the offer that the namespaces in the worker's own process use.
+func (t *Tracker) TakenFromOffer() int64 {
+	if t.Limits.isApart {
+		return t.Loan()
+	}
+	return t.LoadedBytes
+}
+
+// PinnedShare returns the part of TakenFromOffer that only a store can free.
+func (t *Tracker) PinnedShare() int64 {
+	if t.Limits.isApart {
+		return t.Loan()
+	}
+	return t.drafts.pinned
+}
+
+// Shed tries to free so many bytes that the processes of loops have too.
+func (t *Tracker) Shed(bytes int64) {
+	limit := t.LoadedBytes - bytes
+	for e := t.drafts.members.Back(); e != nil && t.LoadedBytes > limit; e = e.Prev() {
+		t.shed(e.Value.(*CachedNamespace))
+	}
+}
+
+// ShedRunning frees the old variables of an attempt that has begun to store.
+func (t *Tracker) ShedRunning(a *Attempt) {
+	if !a.IsRead() {
+		t.dropChunks(a.Namespace)
+	}
+}
+
+// Shrink tries to free so many bytes, beginning with the namespace that was unused for the longest time. A
+// namespace with large variables only loses their chunks, so its process stays valid.
+func (t *Tracker) Shrink(bytes int64) {
+	limit := t.LoadedBytes - bytes
+	for e := t.recent.Back(); e != nil && t.LoadedBytes > limit; {
+		ns := e.Value.(*CachedNamespace)
+		e = e.Prev()
+		switch {
+		case ns.loadedBytes > 2*ns.SmallBytes && len(ns.Large) > 0:
+			t.shed(ns)
+		case !ns.inStretches():
+			t.evictIfUnused(ns)
+		}
+	}
+}
+
+// bytes returns the size of the changed items.
+func (d *ItemDelta) bytes() (bytes int64) {
+	for key, item := range d.Put {
+		if x := d.Large[key]; x != nil {
+			bytes += int64(x.Size())
+		} else {
+			bytes += int64(len(item))
+		}
+	}
+	return bytes
+}
