@@ -7458,6 +7458,7 @@ type Task struct {
 	Source            string        `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                                                 // why the task exists, such as client, schedule, timer or reply
 	UnusedStart       int64         `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"`                   // the start time of a task that has ended without an attempt
 	SentUnordered     bool          `protobuf:"varint,2300,opt,name=sent_unordered,json=sentUnordered,proto3" json:"sent_unordered,omitempty"`            // it has sent a message that no recorded step keeps behind its parts
+	SentNothing       bool          `protobuf:"varint,149,opt,name=sent_nothing,json=sentNothing,proto3" json:"sent_nothing,omitempty"`                   // it has succeeded without a message; only set for a client that was waiting at its end
 	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
 	RepliesTo         string        `protobuf:"bytes,141,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                          // for a reply: its request
 	Reply             string        `protobuf:"bytes,142,opt,name=reply,proto3" json:"reply,omitempty"`                                                   // for a request: its reply
@@ -7814,6 +7815,13 @@ func (x *Task) GetUnusedStart() int64 {
 func (x *Task) GetSentUnordered() bool {
 	if x != nil {
 		return x.SentUnordered
+	}
+	return false
+}
+
+func (x *Task) GetSentNothing() bool {
+	if x != nil {
+		return x.SentNothing
 	}
 	return false
 }
@@ -11070,8 +11078,12 @@ func (x *Version) GetOrigin() string {
 type ListMessages struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tasks of clients in namespaces. Their messages are their subtasks and the subtasks of those, without timers.
-	Origins       []string `protobuf:"bytes,1,rep,name=origins,proto3" json:"origins,omitempty"`
-	Namespaces    []string `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // receivers; each adds at most one due and one failed message
+	Origins    []string `protobuf:"bytes,1,rep,name=origins,proto3" json:"origins,omitempty"`
+	Namespaces []string `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // receivers; each adds at most one due and one failed message
+	// One of these two asks for MessageList.with_files: the ID of a plain step, or of a part for the messages to its namespace.
+	FilesOfStep   string `protobuf:"bytes,140,opt,name=files_of_step,json=filesOfStep,proto3" json:"files_of_step,omitempty"`
+	FilesOfPart   string `protobuf:"bytes,141,opt,name=files_of_part,json=filesOfPart,proto3" json:"files_of_part,omitempty"`
+	FilesFrom     []byte `protobuf:"bytes,142,opt,name=files_from,json=filesFrom,proto3" json:"files_from,omitempty"` // MessageList.next_files of an earlier answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11120,16 +11132,42 @@ func (x *ListMessages) GetNamespaces() []string {
 	return nil
 }
 
+func (x *ListMessages) GetFilesOfStep() string {
+	if x != nil {
+		return x.FilesOfStep
+	}
+	return ""
+}
+
+func (x *ListMessages) GetFilesOfPart() string {
+	if x != nil {
+		return x.FilesOfPart
+	}
+	return ""
+}
+
+func (x *ListMessages) GetFilesFrom() []byte {
+	if x != nil {
+		return x.FilesFrom
+	}
+	return nil
+}
+
 // MessageList is the answer to ListMessages.
 type MessageList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Due   uint64                 `protobuf:"varint,1,opt,name=due,proto3" json:"due,omitempty"`
 	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
 	// no longer keeps the message, or if the token does not apply to it.
-	Failed        []*Task           `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
-	Cells         uint64            `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"`                                                                                                           // namespaces in which the part of a plain step is unfinished
-	Loops         []string          `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`                                                                                                            // loops in the middle of a round there
-	StoredRounds  map[string]uint64 `protobuf:"bytes,30,rep,name=stored_rounds,json=storedRounds,proto3" json:"stored_rounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // Step.done of the loops that have store_every
+	Failed       []*Task           `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	Cells        uint64            `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"`                                                                                                           // namespaces in which the part of a plain step is unfinished
+	Loops        []string          `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`                                                                                                            // loops in the middle of a round there
+	StoredRounds map[string]uint64 `protobuf:"bytes,30,rep,name=stored_rounds,json=storedRounds,proto3" json:"stored_rounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // Step.done of the loops that have store_every
+	Blocked      uint64            `protobuf:"varint,140,opt,name=blocked,proto3" json:"blocked,omitempty"`                                                                                                        // due messages of the origins that wait in farm.Wait
+	// Messages within the group that have succeeded and created files, by receiver and then in the order in which they ran.
+	// Each has only ID, namespace, state, discarded and the size of its files.
+	WithFiles     []*Task `protobuf:"bytes,141,rep,name=with_files,json=withFiles,proto3" json:"with_files,omitempty"`
+	NextFiles     []byte  `protobuf:"bytes,142,opt,name=next_files,json=nextFiles,proto3" json:"next_files,omitempty"` // empty unless with_files continues
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11195,6 +11233,27 @@ func (x *MessageList) GetLoops() []string {
 func (x *MessageList) GetStoredRounds() map[string]uint64 {
 	if x != nil {
 		return x.StoredRounds
+	}
+	return nil
+}
+
+func (x *MessageList) GetBlocked() uint64 {
+	if x != nil {
+		return x.Blocked
+	}
+	return 0
+}
+
+func (x *MessageList) GetWithFiles() []*Task {
+	if x != nil {
+		return x.WithFiles
+	}
+	return nil
+}
+
+func (x *MessageList) GetNextFiles() []byte {
+	if x != nil {
+		return x.NextFiles
 	}
 	return nil
 }
@@ -21417,7 +21476,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf7\x13\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x9b\x14\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21462,7 +21521,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06parent\x18( \x01(\tR\x06parent\x12\x17\n" +
 	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\"\n" +
 	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12&\n" +
-	"\x0esent_unordered\x18\xfc\x11 \x01(\bR\rsentUnordered\x12\x15\n" +
+	"\x0esent_unordered\x18\xfc\x11 \x01(\bR\rsentUnordered\x12\"\n" +
+	"\fsent_nothing\x18\x95\x01 \x01(\bR\vsentNothing\x12\x15\n" +
 	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
 	"\n" +
 	"replies_to\x18\x8d\x01 \x01(\tR\trepliesTo\x12\x15\n" +
@@ -21799,18 +21859,27 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"restorable\x18\x05 \x01(\bR\n" +
 	"restorable\x12\x17\n" +
-	"\x06origin\x18\xb4\x10 \x01(\tR\x06origin\"H\n" +
+	"\x06origin\x18\xb4\x10 \x01(\tR\x06origin\"\xb2\x01\n" +
 	"\fListMessages\x12\x18\n" +
 	"\aorigins\x18\x01 \x03(\tR\aorigins\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x02 \x03(\tR\n" +
-	"namespaces\"\x82\x02\n" +
+	"namespaces\x12#\n" +
+	"\rfiles_of_step\x18\x8c\x01 \x01(\tR\vfilesOfStep\x12#\n" +
+	"\rfiles_of_part\x18\x8d\x01 \x01(\tR\vfilesOfPart\x12\x1e\n" +
+	"\n" +
+	"files_from\x18\x8e\x01 \x01(\fR\tfilesFrom\"\xec\x02\n" +
 	"\vMessageList\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12%\n" +
 	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x15\n" +
 	"\x05cells\x18\xfc\x11 \x01(\x04R\x05cells\x12\x15\n" +
 	"\x05loops\x18\xfd\x11 \x03(\tR\x05loops\x12K\n" +
-	"\rstored_rounds\x18\x1e \x03(\v2&.farm.v1.MessageList.StoredRoundsEntryR\fstoredRounds\x1a?\n" +
+	"\rstored_rounds\x18\x1e \x03(\v2&.farm.v1.MessageList.StoredRoundsEntryR\fstoredRounds\x12\x19\n" +
+	"\ablocked\x18\x8c\x01 \x01(\x04R\ablocked\x12-\n" +
+	"\n" +
+	"with_files\x18\x8d\x01 \x03(\v2\r.farm.v1.TaskR\twithFiles\x12\x1e\n" +
+	"\n" +
+	"next_files\x18\x8e\x01 \x01(\fR\tnextFiles\x1a?\n" +
 	"\x11StoredRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"f\n" +
@@ -23241,171 +23310,172 @@ var file_farm_proto_depIdxs = []int32{
 	111, // 202: farm.v1.History.versions:type_name -> farm.v1.Version
 	76,  // 203: farm.v1.MessageList.failed:type_name -> farm.v1.Task
 	236, // 204: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	61,  // 205: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	70,  // 206: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	119, // 207: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	118, // 208: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	117, // 209: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	116, // 210: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	130, // 211: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	139, // 212: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 213: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	201, // 214: farm.v1.Status.security:type_name -> farm.v1.Security
-	126, // 215: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	123, // 216: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	124, // 217: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	138, // 218: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	191, // 219: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	127, // 220: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	131, // 221: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	154, // 222: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	154, // 223: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	140, // 224: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	143, // 225: farm.v1.Event.output:type_name -> farm.v1.Output
-	144, // 226: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	76,  // 227: farm.v1.Event.task:type_name -> farm.v1.Task
-	153, // 228: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	160, // 229: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	159, // 230: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	159, // 231: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	143, // 232: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	144, // 233: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	152, // 234: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	148, // 235: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	150, // 236: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	147, // 237: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	146, // 238: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	163, // 239: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 240: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	163, // 241: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	151, // 242: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	159, // 243: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	159, // 244: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	154, // 245: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	237, // 246: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 247: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	162, // 248: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 249: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 250: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	179, // 251: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	180, // 252: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	185, // 253: farm.v1.Complete.access:type_name -> farm.v1.Access
-	161, // 254: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	163, // 255: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	155, // 256: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	163, // 257: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	163, // 258: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	165, // 259: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	163, // 260: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	163, // 261: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	163, // 262: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	163, // 263: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	163, // 264: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 265: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 266: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 267: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	173, // 268: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	174, // 269: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	175, // 270: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	159, // 271: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	159, // 272: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	159, // 273: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	159, // 274: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	149, // 275: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	174, // 276: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	147, // 277: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	146, // 278: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	61,  // 279: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	181, // 280: farm.v1.Assign.load:type_name -> farm.v1.Load
-	182, // 281: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	163, // 282: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	177, // 283: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	178, // 284: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	154, // 285: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	164, // 286: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	176, // 287: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	163, // 288: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	162, // 289: farm.v1.Load.items:type_name -> farm.v1.Item
-	183, // 290: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	159, // 291: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	184, // 292: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	162, // 293: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	184, // 294: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	186, // 295: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 296: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	162, // 297: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	185, // 298: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 299: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	184, // 300: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	184, // 301: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	190, // 302: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 303: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 304: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	191, // 305: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	191, // 306: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 307: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	9,   // 308: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	202, // 309: farm.v1.Security.token:type_name -> farm.v1.Token
-	202, // 310: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	202, // 311: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	211, // 312: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 313: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 314: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	221, // 315: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	223, // 316: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	224, // 317: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	163, // 318: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	223, // 319: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	222, // 320: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	238, // 321: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 322: farm.v1.Step.failed:type_name -> farm.v1.Task
-	226, // 323: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	226, // 324: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 325: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 326: farm.v1.Farm.One:input_type -> farm.v1.Call
-	141, // 327: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	216, // 328: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	145, // 329: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	156, // 330: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	158, // 331: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	166, // 332: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	168, // 333: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	170, // 334: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 335: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	170, // 336: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	134, // 337: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	136, // 338: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	192, // 339: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	193, // 340: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	197, // 341: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	194, // 342: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	195, // 343: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	199, // 344: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 345: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 346: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	142, // 347: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	217, // 348: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	172, // 349: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	157, // 350: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	158, // 351: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	167, // 352: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	169, // 353: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	171, // 354: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	133, // 355: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	171, // 356: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	135, // 357: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	137, // 358: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	130, // 359: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	198, // 360: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	198, // 361: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	198, // 362: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	196, // 363: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	200, // 364: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	345, // [345:365] is the sub-list for method output_type
-	325, // [325:345] is the sub-list for method input_type
-	325, // [325:325] is the sub-list for extension type_name
-	325, // [325:325] is the sub-list for extension extendee
-	0,   // [0:325] is the sub-list for field type_name
+	76,  // 205: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	61,  // 206: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	70,  // 207: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	119, // 208: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	118, // 209: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	117, // 210: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	116, // 211: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	130, // 212: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	139, // 213: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 214: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	201, // 215: farm.v1.Status.security:type_name -> farm.v1.Security
+	126, // 216: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	123, // 217: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	124, // 218: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	138, // 219: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	191, // 220: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	127, // 221: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	131, // 222: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	154, // 223: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	154, // 224: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	140, // 225: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	143, // 226: farm.v1.Event.output:type_name -> farm.v1.Output
+	144, // 227: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	76,  // 228: farm.v1.Event.task:type_name -> farm.v1.Task
+	153, // 229: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	160, // 230: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	159, // 231: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	159, // 232: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	143, // 233: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	144, // 234: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	152, // 235: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	148, // 236: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	150, // 237: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	147, // 238: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	146, // 239: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	163, // 240: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 241: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	163, // 242: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	151, // 243: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	159, // 244: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	159, // 245: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	154, // 246: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	237, // 247: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 248: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	162, // 249: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 250: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 251: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	179, // 252: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	180, // 253: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	185, // 254: farm.v1.Complete.access:type_name -> farm.v1.Access
+	161, // 255: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	163, // 256: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	155, // 257: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	163, // 258: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	163, // 259: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	165, // 260: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	163, // 261: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	163, // 262: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	163, // 263: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	163, // 264: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	163, // 265: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 266: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 267: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 268: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	173, // 269: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	174, // 270: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	175, // 271: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	159, // 272: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	159, // 273: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	159, // 274: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	159, // 275: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	149, // 276: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	174, // 277: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	147, // 278: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	146, // 279: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	61,  // 280: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	181, // 281: farm.v1.Assign.load:type_name -> farm.v1.Load
+	182, // 282: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	163, // 283: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	177, // 284: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	178, // 285: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	154, // 286: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	164, // 287: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	176, // 288: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	163, // 289: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	162, // 290: farm.v1.Load.items:type_name -> farm.v1.Item
+	183, // 291: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	159, // 292: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	184, // 293: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	162, // 294: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	184, // 295: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	186, // 296: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 297: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	162, // 298: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	185, // 299: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 300: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	184, // 301: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	184, // 302: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	190, // 303: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 304: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 305: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	191, // 306: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	191, // 307: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 308: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	9,   // 309: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	202, // 310: farm.v1.Security.token:type_name -> farm.v1.Token
+	202, // 311: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	202, // 312: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	211, // 313: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 314: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 315: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	221, // 316: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	223, // 317: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	224, // 318: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	163, // 319: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	223, // 320: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	222, // 321: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	238, // 322: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 323: farm.v1.Step.failed:type_name -> farm.v1.Task
+	226, // 324: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	226, // 325: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 326: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 327: farm.v1.Farm.One:input_type -> farm.v1.Call
+	141, // 328: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	216, // 329: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	145, // 330: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	156, // 331: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	158, // 332: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	166, // 333: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	168, // 334: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	170, // 335: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 336: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	170, // 337: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	134, // 338: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	136, // 339: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	192, // 340: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	193, // 341: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	197, // 342: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	194, // 343: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	195, // 344: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	199, // 345: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 346: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 347: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	142, // 348: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	217, // 349: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	172, // 350: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	157, // 351: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	158, // 352: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	167, // 353: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	169, // 354: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	171, // 355: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	133, // 356: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	171, // 357: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	135, // 358: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	137, // 359: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	130, // 360: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	198, // 361: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	198, // 362: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	198, // 363: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	196, // 364: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	200, // 365: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	346, // [346:366] is the sub-list for method output_type
+	326, // [326:346] is the sub-list for method input_type
+	326, // [326:326] is the sub-list for extension type_name
+	326, // [326:326] is the sub-list for extension extendee
+	0,   // [0:326] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

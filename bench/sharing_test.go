@@ -31,7 +31,7 @@ func BenchmarkSharing(b *testing.B) {
 		priority int
 		input    time.Duration
 	}{{4, 0, time.Second}, {4, 0, time.Hour}, {4, -1, time.Hour}, {3, -1, time.Second}}
-	for _, every := range []time.Duration{0, time.Minute} {
+	for _, every := range []time.Duration{time.Millisecond, 0} {
 		for _, row := range rows {
 			b.Run(fmt.Sprintf("store=%s/members=%d/priority=%d/input=%s", every, row.members, row.priority, row.input), func(b *testing.B) {
 				for b.Loop() {

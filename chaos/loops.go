@@ -11,9 +11,9 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "loops" advances a program by one loop for each kind of kill. When a loop has begun, its
-// client dies, and then nodes die. The loop must end without a client. The same command must then find it,
-// and run no further round.
+// The scenario "loops" advances a program by one loop of ordinary rounds for each kind of kill. When a
+// loop has begun, its client dies, and then nodes die. The loop must end without a client. The same
+// command must then find it, and run no further round.
 
 const (
 	// loopParts is the approximate number of parts in one loop. It keeps the loop running until the kills.
@@ -22,6 +22,8 @@ const (
 	minLoopIterations = 2
 	// endlessRounds is the limit of a loop that ends by a vote.
 	endlessRounds = 1_000_000
+	// eachRound is an interval with which all rounds are ordinary. The variables then show the round for a kill.
+	eachRound = "1ms"
 )
 
 // faultFunc injects a fault, and describes it.
@@ -77,7 +79,7 @@ func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (kille
 		limit, agreed = endlessRounds, l.rounds
 	}
 	id, cell := fmt.Sprint(l.name, ".", l.done), fmt.Sprintf("round(%d, %d)", l.done, agreed)
-	args := []string{"exec", "--id", id, "--rounds", fmt.Sprint(limit), l.selection, cell}
+	args := []string{"exec", "--id", id, "--rounds", fmt.Sprint(limit), "--store-every", eachRound, l.selection, cell}
 	if err := l.spawn(nil, args...); err != nil {
 		return 0, err
 	}

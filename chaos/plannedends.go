@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"syscall"
+	"time"
 
 	"farm/tasks"
 )
@@ -20,10 +21,10 @@ var (
 	endsOfNodes    = []faultFunc{rollingRestart, drainNodes, stopNodesTogether}
 )
 
-// throughPlannedEnds returns the fault that runs the loop with some code through some ends.
-func throughPlannedEnds(code stretchCode, ends []faultFunc) faultFunc {
+// throughPlannedEnds returns the fault that runs the loop with some code and an interval through some ends.
+func throughPlannedEnds(code stretchCode, every time.Duration, ends []faultFunc) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		s, err := prepareStretches(ctx, x, code)
+		s, err := prepareStretches(ctx, x, code, every)
 		if err != nil {
 			return "", err
 		}

@@ -14,7 +14,7 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "stretches" runs one loop with --store-every, and kills processes, workers and nodes
+// The scenario "stretches" runs one loop with stretches, and kills processes, workers and nodes
 // between its stores and during them. The loop must go on by itself after each kill. Its namespaces
 // must show exactly the stored round, both while it runs ahead and when it has stopped. Finally the
 // loop must reach its last round, although no stretch lives as long as its interval.
@@ -24,6 +24,8 @@ const (
 	// kill, however slow the machine is.
 	shortStretch = 300 * time.Millisecond
 	longStretch  = 24 * time.Hour
+	// defaultStretch leaves the interval to farm.
+	defaultStretch = time.Duration(0)
 	// stretchRetries lets the loop survive the kill of a process in which one of its tasks runs.
 	stretchRetries = 5
 	// finalRounds is the number of rounds that the loop must finish under constant kills.
@@ -38,8 +40,9 @@ type stretchRun struct {
 	x     *run
 	farm  *tasks.Client
 	group *tasks.View
-	task  tasks.Task  // one round, with the ID of the loop
-	seen  *tasks.Loop // the newest known state
+	task  tasks.Task    // one round, with the ID of the loop
+	seen  *tasks.Loop   // the newest known state
+	every time.Duration // the interval, except while a kill waits for a store
 	// Numbers of the states that were compared, and of the kills that came upon a store.
 	compared, killedStores int
 }
@@ -65,10 +68,10 @@ func stretchMethods(ctx context.Context, x *run) (begin, round tasks.Task, err e
 	return program.Method("Part.Begin"), program.Method("Part.Round"), nil
 }
 
-// duringStretches returns the fault that runs the loop with some code.
-func duringStretches(code stretchCode) faultFunc {
+// duringStretches returns the fault that runs the loop with some code and an interval.
+func duringStretches(code stretchCode, every time.Duration) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		s, err := prepareStretches(ctx, x, code)
+		s, err := prepareStretches(ctx, x, code, every)
 		if err != nil {
 			return "", err
 		}
@@ -89,12 +92,12 @@ func duringStretches(code stretchCode) faultFunc {
 	}
 }
 
-func prepareStretches(ctx context.Context, x *run, code stretchCode) (*stretchRun, error) {
+func prepareStretches(ctx context.Context, x *run, code stretchCode, every time.Duration) (*stretchRun, error) {
 	begin, round, err := code(ctx, x)
 	if err != nil {
 		return nil, err
 	}
-	s := &stretchRun{x: x, farm: x.load.clients[0], task: round, seen: &tasks.Loop{}}
+	s := &stretchRun{x: x, farm: x.load.clients[0], task: round, seen: &tasks.Loop{}, every: every}
 	s.task.ID, s.task.Retries = fmt.Sprint("stretch", x.lastNumber.Add(1)), stretchRetries
 	if s.group, err = s.farm.Select(ctx, fmt.Sprintf("%s-{1..%d}", s.task.ID, x.scenario.contexts)); err != nil {
 		return nil, err
@@ -142,7 +145,7 @@ func (s *stretchRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) 
 
 // finishUnderKills lets the loop run its last rounds, and kills the processes of each stretch.
 func (s *stretchRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
-	if err := s.start(ctx, s.seen.Done+finalRounds, longStretch); err != nil {
+	if err := s.start(ctx, s.seen.Done+finalRounds, s.every); err != nil {
 		return err
 	}
 	for killedAfter := -1; ; killedAfter = s.seen.Done {
@@ -222,7 +225,7 @@ func (s *stretchRun) awaitStore(ctx context.Context) error {
 // compareAhead lets the loop run ahead of its namespaces, and checks them. A reading counts only if
 // the same stretch was open before and after it.
 func (s *stretchRun) compareAhead(ctx context.Context) error {
-	if err := s.start(ctx, endlessRounds, longStretch); err != nil {
+	if err := s.start(ctx, endlessRounds, s.every); err != nil {
 		return err
 	}
 	if err := s.awaitSprint(ctx); err != nil {

@@ -13,7 +13,8 @@
 //	uses_test.go      generated uses of values and subtasks
 //	oracle/           the scripts of the manual and the help, and the flags
 //
-// The tests of Go values (govalues_test.go, roads_test.go) need only this version.
+// defaultloops_test.go runs loops without --store-every with the loops, the client and the worker of
+// that release. The tests of Go values (govalues_test.go, roads_test.go) need only this version.
 //
 // # Stored data
 //

@@ -54,7 +54,7 @@ func (m *mixed) join(s side) {
 	m.writeFile(token, m.output(s.binary, "token", "create", "--worker"))
 	line := args{
 		"worker", "--join", strings.Join(m.nodes.Addrs(), ","), "--token-file", token,
-		"--name", s.name, "--label", "side=" + s.name, "--slots", "1",
+		"--name", s.name, "--label", "side=" + s.name, "--label", "machine=yes", "--slots", "1",
 	}
 	startWorker(m.t, m.prepare(s.binary, append(line, allowAll(m.t)...)...))
 }

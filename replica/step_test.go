@@ -107,7 +107,8 @@ func testBlockedMessages(x teller) {
 	x.group("b0", "b1")
 	var told string
 	ctx := remark.To(x.ctx, func(text string) {
-		if told = text; strings.Contains(text, "farm.Wait") {
+		told = text
+		if strings.Contains(text, "farm.Wait") {
 			x.exec("b1", "d = -1", "")
 		}
 	})

@@ -9,17 +9,34 @@ import (
 
 // openLevel has all in which the open level differs from the level of the last release. A release
 // empties it.
-var openLevel = levelChange{intended: []intendedDifference{{
-	reason:     "a message with the ID of a part does not pass for that part",
-	transcript: "namesakes",
-	needs:      "step, killed client, message, subtasks, subtask with an ID, borrowed ID, private task",
-	occurs:     takesIDOfAPart,
-}, {
-	reason:     "a stopping loop gives up a round for which the farm has no worker",
-	transcript: "stops",
-	needs:      "loop, stop a loop, lose a worker",
-	occurs:     stopsWithoutWorker,
-}}}
+var openLevel = levelChange{
+	intended: []intendedDifference{{
+		reason:     "a message with the ID of a part does not pass for that part",
+		transcript: "namesakes",
+		needs:      "step, killed client, message, subtasks, subtask with an ID, borrowed ID, private task",
+		occurs:     takesIDOfAPart,
+	}, {
+		reason:     "a loop has stretches by default, and keeps their rounds until they are stored",
+		transcript: "loops",
+		needs:      "loop, run rounds, " + defaultInterval,
+		occurs:     opensLoopWithStretches,
+	}, {
+		reason:     "a stopping loop gives up a round for which the farm has no worker",
+		transcript: "stops",
+		needs:      "loop, stop a loop, lose a worker",
+		occurs:     stopsWithoutWorker,
+	}},
+	avoided: []string{defaultInterval, "store now and then", "model loop"},
+}
+
+// opensLoopWithStretches reports whether an event is the command of a loop that has not asked for ordinary rounds.
+func opensLoopWithStretches(_ *history, e *event) bool {
+	c, opens := e.command.(*OpenStep)
+	if !opens || c.Rounds == 0 || c.Task == nil {
+		return false
+	}
+	return c.StoreEvery != 0 || c.Task.Options == nil || c.Task.Options.FailAfterLosses <= 0
+}
 
 // stopsWithoutWorker reports whether a stopping loop has a task that cannot start until somebody acts.
 func stopsWithoutWorker(h *history, _ *event) bool {

@@ -25,6 +25,7 @@ func (h *history) emptySamples() bool {
 		return a.deliver() && t.State == Succeeded
 	}
 	loop := &OpenStep{ID: samplesLoop, Group: []string{samplesLoop}, Rounds: 1, Task: cell("", "")}
+	h.chooseRounds(loop)
 	last := cell("samples-last", samplesLoop)
 	repeatsSetup := h.roll("same code", 2) == 0
 	if !repeatsSetup {

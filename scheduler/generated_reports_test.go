@@ -182,6 +182,7 @@ func (a *attempt) run() {
 		a.inputs -= unstarted
 		a.Yield = &Yield{Unstarted: uint32(unstarted)}
 	}
+	a.markUndraftable()
 	if a.losesDraft() {
 		return
 	}
@@ -192,14 +193,18 @@ func (a *attempt) run() {
 		}
 	}
 	a.changeNamespaces()
+	a.doDeeds()
+	if len(a.Submits) > 0 && a.task.Home() != "" && !a.Removes {
+		a.Delta.Put = append(a.Delta.Put, Item{Key: fmt.Sprint(sentMark, a.roll("mark", 1e6)), Value: []byte{1}})
+		a.Delta.Sort()
+	}
+}
+
+func (a *attempt) doDeeds() {
 	for _, b := range deeds {
 		if b.suits(a) && a.uses(b.name, b.odds) {
 			a.using(a.dice.with(b.name), func() { b.do(a) })
 		}
-	}
-	if len(a.Submits) > 0 && a.task.Home() != "" && !a.Removes {
-		a.Delta.Put = append(a.Delta.Put, Item{Key: fmt.Sprint(sentMark, a.roll("mark", 1e6)), Value: []byte{1}})
-		a.Delta.Sort()
 	}
 }
 
@@ -287,6 +292,9 @@ func (a *attempt) nextID() string {
 // sendTo adds a message without options. It has the kind of its sender.
 func (a *attempt) sendTo(position int) *Submit {
 	c := cell(a.nextID(), cellNamespaces[position])
+	if !a.uses("message with code", 4) { // a stretch stores before such a message
+		c.Body, _ = proto.Marshal(&api.Work{Call: "f"})
+	}
 	if a.isMethod() {
 		c = MethodCall(c.ID, objects[position], a.method(), "")
 	}

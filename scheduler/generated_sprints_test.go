@@ -15,7 +15,7 @@ import (
 // This file has the leader and the workers of sprints. The calls of most loops do nothing there, and their
 // reporting parts do whatever a part can. But the model loop has a program: each member hashes all its calls in
 // their order, and the hash decides its messages. So a message that is lost, doubled or early gives a hash that
-// the loop without --store-every never has.
+// a loop of ordinary rounds never has.
 
 // sprints is the feature without which a history keeps all rounds in the log.
 const sprints = "sprints"
@@ -125,6 +125,7 @@ func (h *history) openingOfModel() *OpenStep {
 	if h.plan.has("store now and then") {
 		c.StoreEvery = oneOf(h, "interval", second/200, 60*second, 60*second)
 	}
+	h.chooseRounds(c)
 	return c
 }
 
@@ -169,7 +170,7 @@ func (a *attempt) followModel() {
 	a.Delta.Put = []Item{{Key: modelItem, Value: fmt.Append(nil, hash)}}
 	for _, c := range sent {
 		message := cell(a.nextID(), modelGroup[c.to])
-		message.Body, _ = proto.Marshal(&api.Work{Source: fmt.Sprint(c.wave, c.input)})
+		message.Body, _ = proto.Marshal(&api.Work{Call: fmt.Sprint(c.wave, c.input)})
 		a.Submits = append(a.Submits, message)
 	}
 }
@@ -183,7 +184,7 @@ func (a *attempt) modelCall(position int) modelCall {
 	}
 	var work api.Work
 	_ = proto.Unmarshal(a.task.ReadBody(), &work) // exactModel notices any mistake
-	_, _ = fmt.Sscan(work.Source, &c.wave, &c.input)
+	_, _ = fmt.Sscan(work.Call, &c.wave, &c.input)
 	return c
 }
 
@@ -195,7 +196,7 @@ func (exactModel) follow(h *history, _ *event) {
 		return
 	}
 	x := h.s.StepInfo(modelID, nil)
-	isBetweenRounds := x != nil && x.RunningRound == x.Done && x.Failures == 0 && x.State != Running
+	isBetweenRounds := x != nil && x.RunningRound == x.Done && x.State != Running // also after a failure in a stretch
 	for position, name := range modelGroup {
 		hash := h.storedHash(position)
 		isRemoved := h.s.Namespace(name) == nil || !h.s.Namespace(name).Exists()
@@ -299,7 +300,7 @@ func (h *history) finishModelLoop() {
 	}
 	h.beginEnd()
 	h.finishWork()
-	if h.s.StepInfo(modelID, nil).State != Succeeded { // it was stopped, or has lost too many workers
+	if h.s.StepInfo(modelID, nil).State != Succeeded { // it was stopped, has failed, or has lost too many workers
 		c := h.openingOfModel()
 		c.Resume = true
 		h.send("", c)
@@ -313,15 +314,15 @@ func (h *history) finishModelLoop() {
 	}
 }
 
-// Neither --store-every nor sprints, lost workers, new leaders or restarts change the result of a loop.
+// Neither stretches nor sprints, failures, lost workers, new leaders or restarts change the result of a loop.
 func TestGeneratedLoopAlwaysGivesTheSameVariables(t *testing.T) {
 	disturbances := []string{"start a worker", "lose a worker", "silence a worker", "awaited stretch", "return attempts", "drain a worker",
-		"lost draft", "outdated draft", "shortage of a worker", "new leader", "repeated report"}
+		"lost draft", "outdated draft", "shortage of a worker", "new leader", "repeated report", "failure", "undraftable code"}
 	about := &subject{name: "one loop", isPure: true,
-		features: slices.Concat(disturbances, []string{sprints, "early end of a sprint", "short attempt", "small portions", "shared entry"}),
+		features: slices.Concat(disturbances, []string{sprints, "early end of a sprint", "short attempt", "small portions", "shared entry", defaultInterval}),
 		frequent: []string{"run rounds", "model loop", "store now and then"}}
 	for seed := range seeds.Range(2, 20) {
-		for _, lacking := range [][]string{nil, {sprints}, {"store now and then"}, disturbances} {
+		for _, lacking := range [][]string{nil, {sprints}, {"store now and then"}, {"store now and then", defaultInterval}, disturbances} {
 			h := newHistory(newPlanAbout(about, seed).without(lacking...), NewestLevel)
 			h.guard(h.finishModelLoop)
 			if len(h.faults) > 0 {

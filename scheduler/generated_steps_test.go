@@ -162,6 +162,8 @@ func (h *history) runLoop(id string) bool {
 		if h.uses("long interval", 2) {
 			c.StoreEvery = 3600 * second
 		}
+	}
+	if h.chooseRounds(c) {
 		c.Rounds += uint64(2 + h.roll("further rounds", 8))
 	}
 	if x := h.s.StepInfo(id, nil); x != nil && x.Rounds > 0 {
@@ -175,6 +177,21 @@ func (h *history) runLoop(id string) bool {
 		}
 	}
 	return h.request(c)
+}
+
+// defaultInterval is the feature without which a loop that lacks StoreEvery asks for ordinary rounds.
+const defaultInterval = "default interval"
+
+// chooseRounds completes the command of a loop, and reports whether that loop can have stretches. Any stated
+// limit of losses prevents them, also the usual one.
+func (h *history) chooseRounds(c *OpenStep) (hasStretches bool) {
+	if c.StoreEvery != 0 || h.uses(defaultInterval, 1) {
+		return true
+	}
+	if o := c.Task.Options; o.FailAfterLosses <= 0 {
+		o.FailAfterLosses = MaxLosses + 1
+	}
+	return false
 }
 
 // stopLoop stops a loop. If there is none, the user may run the script of emptySamples instead.

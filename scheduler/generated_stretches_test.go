@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +14,8 @@ import (
 var stretchSubject = subject{
 	name: "stretches",
 	features: []string{"loop", "run rounds", "stop a loop", "submit", "message", "resumption", "prepared namespaces", "failure",
-		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "awaited stretch", "leave after the store", "small portions"},
+		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "awaited stretch", "leave after the store", "small portions",
+		defaultInterval, "effect in a round", "undraftable code"},
 	frequent: []string{"store now and then", "shared entry"},
 	actions:  []action{{"run rounds", 14, (*history).runRounds}},
 }
@@ -24,6 +26,9 @@ const (
 	partialStore     faultKind = "a store commits in some members only, or after its loss"
 	unheededShortage faultKind = "a stretch begins although a worker lacks the memory"
 	fallingRound     faultKind = "the number of stored rounds falls"
+	earlyEffect      faultKind = "a timer or a reply exists before the store of its stretch"
+	lostEffect       faultKind = "a stretch is stored without one of its timers or replies"
+	repeatedFailure  faultKind = "a round that has failed runs again without a repair"
 )
 
 // runRounds lets the tasks of loops succeed for a while, so that other actions meet open stretches.
@@ -48,6 +53,9 @@ func (h *history) runRounds() (reported bool) {
 			a.changeNamespaces()
 			if a.maySend() && a.roll("sends", 3) == 0 {
 				a.sendMessage()
+			}
+			if a.uses("effect in a round", 8) {
+				a.doDeeds()
 			}
 			a.lacksMemory()
 			reported = a.deliver() || reported
@@ -77,6 +85,13 @@ func (a *attempt) losesDraft() bool {
 func (a *attempt) lacksMemory() {
 	if a.drafts[attemptOf(a.task)].Cell != nil && a.happens("shortage of a worker", 40) {
 		a.Shortage = "too large"
+	}
+}
+
+// markUndraftable can say in the report of a loop's task that its code could wait or import namespaces.
+func (a *attempt) markUndraftable() {
+	if a.drafts[attemptOf(a.task)].FallsBack && a.happens("undraftable code", 30) {
+		a.Undraftable = true
 	}
 }
 
@@ -122,6 +137,7 @@ type stretchWatch struct {
 	done map[string]storedRounds // by loop
 
 	stored, lost int // ended stretches
+	effects      int // timers and replies that have waited for a store
 }
 
 type storedRounds struct {
@@ -135,6 +151,9 @@ type watchedStretch struct {
 	group   []string
 	members map[string]*memberDraft
 	isLost  bool
+
+	hasEffects bool     // a report may have had effects that wait for the store
+	withheld   []string // IDs of those timers and replies whose existence is yet to be checked
 }
 
 // memberDraft is the draft on the worker of a member.
@@ -142,6 +161,7 @@ type memberDraft struct {
 	epoch, count uint64
 	version      uint64 // from which it has begun
 	isReported   bool
+	isRemoved    bool // by one of its methods, with effect from the store
 }
 
 func newStretchWatch() *stretchWatch { return &stretchWatch{done: map[string]storedRounds{}} }
@@ -153,9 +173,12 @@ func (w *stretchWatch) follow(h *history, e *event) {
 			w.followEnd(h, x.Task, e.command)
 		case NamespaceRemoved:
 			for _, k := range w.open {
-				k.isLost = k.isLost || (slices.Contains(k.group, x.Namespace) && !k.isDecided())
+				k.isLost = k.isLost || k.isLostWith(h, x.Namespace)
 			}
 		}
+	}
+	for _, k := range w.open {
+		w.checkEffects(h, k, e)
 	}
 	w.open = slices.DeleteFunc(w.open, func(k *watchedStretch) bool {
 		switch {
@@ -204,6 +227,9 @@ func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
 			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
 		}
 	}
+	if x := h.s.StepInfo(StepOf(t), nil); x != nil && x.CatchesUp && x.RunningRound >= x.FailedRound {
+		h.fail(repeatedFailure, "%s starts, and the loop is %+v", t.ID, x)
+	}
 	if !h.isOfWatchedStretch(d) {
 		return
 	}
@@ -247,7 +273,46 @@ func (w *stretchWatch) followEnd(h *history, t *TaskRecord, c Command) {
 		h.fail(wrongDraft, "%s was assigned as task %d, and succeeds as task %d after %d others", t.ID, d.Count, report.Draft, m.count)
 	}
 	m.count++
-	m.epoch, m.isReported = t.Epoch, d.Stores
+	m.epoch, m.isReported, m.isRemoved = t.Epoch, d.Stores, m.isRemoved || report.Removes
+	k.hasEffects = k.hasEffects || len(report.Submits) > 0 || report.Removes
+	for _, change := range report.Timers {
+		if change.Task != "" {
+			k.withheld = append(k.withheld, change.Task)
+		}
+	}
+	k.withheld = append(k.withheld, report.Replies...)
+}
+
+// isLostWith reports whether the farm has dropped the stretch, given that it has taken a namespace from
+// its worker. The last report of a store can drop it too, if its effects have become impossible.
+func (k *watchedStretch) isLostWith(h *history, namespace string) bool {
+	if !slices.Contains(k.group, namespace) {
+		return false
+	}
+	isStored := func(name string) bool {
+		mark, _ := h.s.Item(name, storeMark(k.number))
+		return mark != nil
+	}
+	isDropped := k.hasEffects && !slices.ContainsFunc(k.group, isStored) && !h.s.StepInfo(k.loop, nil).Storing
+	return !k.isDecided() || isDropped
+}
+
+// checkEffects checks that the timers and replies of a stretch begin with the decision of its store.
+func (w *stretchWatch) checkEffects(h *history, k *watchedStretch, e *event) {
+	isStored := k.isDecided() && !k.isLost
+	k.withheld = slices.DeleteFunc(k.withheld, func(id string) bool {
+		hasEnded := func(x Effect) bool { return x.Kind == TaskEnded && x.Task.ID == id }
+		exists := h.s.IsLive(id) || slices.ContainsFunc(e.effects, hasEnded)
+		switch {
+		case exists && !isStored:
+			h.fail(earlyEffect, "%s exists during stretch %d", id, k.number)
+		case exists:
+			w.effects++
+		case isStored && !h.s.StepInfo(k.loop, nil).Storing:
+			h.fail(lostEffect, "stretch %d lacks %s", k.number, id)
+		}
+		return exists
+	})
 }
 
 func (k *watchedStretch) isDecided() bool {
@@ -265,7 +330,7 @@ func (k *watchedStretch) hasEnded(h *history) bool {
 			h.fail(passedDraft, "%s has changed during stretch %d", name, k.number)
 		}
 	}
-	if !k.isDecided() {
+	if !k.isDecided() || k.isLost {
 		return k.isLost
 	}
 	if x := h.s.StepInfo(k.loop, nil); x.Storing && x.Cells == 0 {
@@ -274,7 +339,7 @@ func (k *watchedStretch) hasEnded(h *history) bool {
 	// Other work can follow in the same command, but it neither sets the mark nor lowers the version.
 	stored := 0
 	for _, name := range k.group {
-		if versionOf(h, name) != k.members[name].version || h.s.Namespace(name) == nil {
+		if m := k.members[name]; m.isRemoved || versionOf(h, name) != m.version || h.s.Namespace(name) == nil {
 			stored++
 		}
 	}
@@ -284,23 +349,39 @@ func (k *watchedStretch) hasEnded(h *history) bool {
 	return true
 }
 
-// A stretch needs a loop that has survived a round, so few of the other histories have one.
-func TestGeneratedStretches(t *testing.T) {
-	var stored, lost int
-	for seed := range seeds.Range(40, 300) {
-		p := newPlanAbout(&stretchSubject, seed)
+// Timers, requests, chosen IDs and removals meet stretches, their stores and their losses.
+func TestGeneratedEffectsOfStretches(t *testing.T) {
+	about := &subject{name: "effects of stretches", without: []string{"model loop"},
+		features: []string{"loop", defaultInterval, sprints, "lost draft", "lose a worker", "failure", "resumption", "subtasks", "object removes itself"},
+		frequent: []string{"run rounds", "objects", "effect in a round", "request", "named timer", "subtask with an ID"}}
+	if playStretches(t, about, seeds.Range(20, 300)).effects == 0 && HasUsualSeed() {
+		t.Error("no store has had a timer or a reply")
+	}
+}
+
+// playStretches plays some histories, and returns the sums of their counts.
+func playStretches(t *testing.T, about *subject, some iter.Seq[uint64]) (sum stretchWatch) {
+	t.Helper()
+	for seed := range some {
+		p := newPlanAbout(about, seed)
 		h := p.play()
 		if len(h.faults) > 0 {
 			t.Fatal(p.explain(h.faults[0].kind))
 		}
 		for _, x := range h.promises {
 			if w, ok := x.(*stretchWatch); ok {
-				stored, lost = stored+w.stored, lost+w.lost
+				sum.stored, sum.lost, sum.effects = sum.stored+w.stored, sum.lost+w.lost, sum.effects+w.effects
 			}
 		}
 	}
-	t.Logf("%d stretches were stored, and %d lost", stored, lost)
-	if HasUsualSeed() && (stored == 0 || lost == 0) {
+	t.Logf("%d stretches were stored with %d timers and replies, and %d lost", sum.stored, sum.effects, sum.lost)
+	return sum
+}
+
+// A stretch needs a loop that has survived a round, so few of the other histories have one.
+func TestGeneratedStretches(t *testing.T) {
+	sum := playStretches(t, &stretchSubject, seeds.Range(40, 300))
+	if HasUsualSeed() && (sum.stored == 0 || sum.lost == 0) {
 		t.Error("the histories lack stores or losses")
 	}
 }

@@ -1,16 +1,6 @@
 package tasks
 
-import (
-	"slices"
-	"strings"
-	"testing"
-	"time"
-
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/work/remark"
-	"farm/tasks/internal/fake"
-)
+import "testing"
 
 func TestKeepsResultsOfLoop(t *testing.T) {
 	version := func(task, change, variable string) VersionChanges {
@@ -35,43 +25,5 @@ func TestKeepsResultsOfLoop(t *testing.T) {
 		if got := keepsResultsOfLoop(c.history, "heat"); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
-	}
-}
-
-// clientOfLoop returns the client of a farm that answers all calls except the status with one loop.
-func clientOfLoop(t *testing.T, x *api.Step) *Client {
-	return dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
-		if c.GetStatus() == nil {
-			return &api.Reply{Result: &api.Reply_Step{Step: x}}
-		}
-		return fake.Default(n, st, c)
-	}))
-}
-
-func TestWarningsOfALostInterval(t *testing.T) {
-	const slow = "stores after each task"
-	for _, row := range []struct {
-		state State
-		done  uint64
-		every time.Duration
-		want  []string
-	}{
-		{state: Running, want: []string{slow}},
-		{state: Running, every: time.Second},
-		{state: Cancelled},
-		{state: Failed},
-		{state: Succeeded, done: 9},
-	} {
-		faketime.Test(t, func(t *testing.T) {
-			x := &api.Step{Id: "heat", Age: 1, State: string(row.state), Rounds: 9, Done: row.done, StoreEvery: int64(time.Minute)}
-			c := clientOfLoop(t, x)
-			var told []string
-			ctx := remark.To(t.Context(), func(text string) { told = append(told, text) })
-			task := &Task{ID: "heat", Args: map[string]string{"rate": "2"}}
-			_, err := (&View{c: c}).warnBeforeLoop(ctx, task, &StepOptions{Rounds: 9, StoreEvery: row.every})
-			if err != nil || !slices.EqualFunc(told, row.want, strings.Contains) {
-				t.Errorf("%+v: the warnings are %q (%v)", row, told, err)
-			}
-		})
 	}
 }

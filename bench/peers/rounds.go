@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// loopSteps run the objects of bench/testdata/rounds in loops, most of them with --store-every.
+// loopSteps run the objects of bench/testdata/rounds in loops.
 var loopSteps = []step{
 	{title: "heat: a round of a stencil on 64 MiB", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, extraTurns: 2}},
 	{title: "heat-cell: the same on 4 MiB, as a cell", Contexts: 8, Loop: &timedLoop{Type: "Plate", Cell: "plate.cell", Size: 128}},
@@ -19,8 +19,8 @@ var loopSteps = []step{
 	{title: "shuffle-64: 1 KiB from each of 64 contexts to each", Contexts: 64, Loop: &timedLoop{Type: "Shuffle", Size: 128, extraTurns: 4}},
 	{title: "sum-80: sum in 80 contexts", Contexts: 80, Loop: &timedLoop{Type: "Site"}},
 	{title: "sum-cell-80: the same as a cell", Contexts: 80, Loop: &timedLoop{Type: "Site", Cell: "site.cell"}},
-	{title: "heat-stored: heat without --store-every", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, StoresEachTask: true}},
-	{title: "sum-stored: sum without --store-every", Contexts: 8, Loop: &timedLoop{Type: "Site", StoresEachTask: true}},
+	{title: "heat-stored: heat with a store in each round", Contexts: 8, Loop: &timedLoop{Type: "Plate", Size: 512, StoresEachTask: true}},
+	{title: "sum-stored: sum with a store in each round", Contexts: 8, Loop: &timedLoop{Type: "Site", StoresEachTask: true}},
 }
 
 // timedLoop is a loop that runs for some seconds. Its figure is the mean time of a round.
@@ -28,7 +28,7 @@ type timedLoop struct {
 	Type, Cell     string
 	Size, Seconds  int
 	WithoutRay     bool // Ray's figure is 0
-	StoresEachTask bool // as without --store-every
+	StoresEachTask bool // as with --store-every 1ms
 
 	// extraTurns adds the time of -loop-seconds so often, for a loop whose first round or store is slow.
 	extraTurns int

@@ -57,6 +57,12 @@ var promises = []promise{
 		{"unsynced-chunk", "a chunk gets its name before its bytes are on disk", test{"internal/chunk/chunkdir", "TestChunksSurviveEveryCrash"}, []edit{
 			{"internal/chunk/chunkdir/chunkdir.go", "f.Sync(), f.Close())", "f.Close())"},
 		}},
+		{"hasty-drain", "a worker that drains drops the finished rounds of a loop", test{"chaos/sim", "TestPlannedEndsCostNoFinishedRound"}, []edit{
+			{"internal/run/agent/attempts/drain.go", "return a.draft > 0 && !t.DropsDrafts", "return false"},
+		}},
+		{"stale-failure", "a loop that has failed shows its last store", test{"chaos/sim", "TestFailureShowsTheRoundBefore"}, []edit{
+			{"scheduler/steps_stretch_failure.go", "c.last, c.setbacks = x.round-1, 0", "c.last, c.setbacks = x.done, 0"},
+		}},
 		{"early-ack", "farm acknowledges a task before its commit", scenario{name: "partitions", report: "durable"}, []edit{
 			{"replica/internal/service/submit.go", "\t\treturn\n\t}\n\tn.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n",
 				"\t\treturn\n\t}\n\tn.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n" +
@@ -68,6 +74,9 @@ var promises = []promise{
 		{"split-store", "each member of a loop commits its own store", simulation{steps, "stretch"}, []edit{
 			{"scheduler/steps_stretch_store.go", "s.retention.observer.Reported(t, c)",
 				"s.steps.takeStaged(x, x.positions[t.Namespace], s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(t.Namespace), t, c) })"},
+		}},
+		{"early-effect", "a timer begins before the store of its round", test{"chaos/sim", "TestEffectsRepeatNoCall"}, []edit{
+			{"scheduler/steps_stretch_effects.go", "return at.level >= defaultStretches && (followsOthers", "return false && (followsOthers"},
 		}},
 		{"zombie", "a replaced attempt goes on, and its changes commit", scenario{name: "zombies", report: "exactly once"}, []edit{
 			acceptAnyAttempt,

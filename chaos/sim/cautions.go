@@ -127,7 +127,8 @@ func (o *operator) completeMessages() {
 		retriesBefore[k] = k.retries
 		o.send(o.retryInBulk(k))
 	}
-	o.w.runUntilFinished(o.w.now)
+	o.w.faultsEnd = o.w.now
+	o.w.runUntilFinished()
 	_, stillFailed := o.failedTasks()
 	for _, k := range messages {
 		alwaysFails := k.work.op == opDecline || k.work.op == opPermanent

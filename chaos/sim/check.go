@@ -1063,7 +1063,7 @@ func (c *checker) cleanUp() {
 
 // unfinished describes everything that has not ended.
 func (c *checker) unfinished() string {
-	var out []string
+	out := c.w.describeWaiting()
 	for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
 		if k := c.tasks[id]; k.final == 0 {
 			t := c.state.Task(id)
@@ -1108,6 +1108,7 @@ func (c *checker) compareNodes() {
 	c.checkRemovals()
 	if c.w.plan.steps {
 		c.checkRemains()
+		c.checkEffects()
 	}
 	for _, n := range c.w.nodes {
 		n.machine.View(func(s *scheduler.State) {

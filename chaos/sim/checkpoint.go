@@ -29,6 +29,10 @@ func (k *worker) useCheckpoints(x *execution) {
 	if hashOf("checkpoint "+x.Task)%3 > 0 || x.InSprint {
 		return
 	}
+	// A round with a checkpoint is followed by an ordinary one, so only few of that loop's calls save one.
+	if x.work.isOfStretchedLoop() && (k.w.plan.undisturbed || hashOf("rare "+x.Task)%30 > 0) {
+		return
+	}
 	seen, c := x.seen(), k.w.checker
 	before := c.checkpoints.newest[x.Task]
 	k.ask(x, nil, func(loaded []byte) {

@@ -32,6 +32,9 @@ func (w *world) inject(e *Event) {
 		if strings.Contains(e.ID, "/") || !scheduler.ValidName(e.ID) {
 			return
 		}
+		if e.Priority > 0 {
+			w.finishedRounds.followUrgentTask()
+		}
 		w.callFarm("submit "+e.ID, func() scheduler.Command {
 			if e.Op == opCommit {
 				return w.commitCommand(e)
@@ -90,10 +93,16 @@ func (w *world) inject(e *Event) {
 		w.callFarm("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
 	case doDepose:
 		if n := w.leader; n != nil && w.plan.hasOnlyPlannedEnds() {
-			w.handOver(n, w.now+handOverTime)
+			w.withoutSprints(n, w.now+handOverTime, func() { w.deposeNow(n) })
 		} else if n != nil {
 			w.deposeNow(n)
 		}
+	case doShutdown:
+		w.shutDown(e.For)
+	case doFail:
+		w.failure = plannedFailure{event: e}
+	case doRevoke:
+		w.send(&scheduler.RemoveToken{ID: ownerID()})
 	default:
 		if k := w.worker(e.Who); k != nil {
 			k.injectFault(e)
@@ -135,6 +144,10 @@ func (k *worker) injectFault(e *Event) {
 		k.die(e.For)
 	case doLeave:
 		k.do(func() { k.leave(e.For) })
+	case doRetire:
+		k.retire(e.For)
+	case doExpire:
+		k.expire(e.For)
 	case doPause:
 		k.pause(e.For)
 	case doCut:

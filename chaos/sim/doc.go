@@ -117,6 +117,11 @@
 //	stretch   a loop that stores only now and then commits only states that an unbroken loop could have, with the
 //	          same total of random transfers; no other task runs in a member between two stores; a planned
 //	          end costs no stretch. Two thirds of these loops sprint, and faults follow their batches
+//	finished  without a crash, no worker begins a round again that all members have finished, whichever planned
+//	          end meets whichever wave; an urgent task waits only for the present round and a store
+//	effect    a timer, a request, or a task with a chosen ID or a unique key happens exactly once if its call
+//	          is stored, and otherwise never
+//	failure   a loop whose call has failed in round N shows round N-1, and repeats round N only for a retry
 //	growth    a loop keeps one succeeded task for each member, and no record of the others
 //	undo      an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the

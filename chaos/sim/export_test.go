@@ -4,7 +4,7 @@ var DrawObjects, DrawSteps = drawObjects, drawSteps
 
 // RarestOfSteps returns the lowest count among the events that only steps have.
 func (s *EventCounts) RarestOfSteps() int {
-	return min(s.rounds, s.repaired, s.restored, s.stores, s.dropped, s.tight, s.sprints, s.unheard, s.broken)
+	return min(s.rounds, s.repaired, s.restored, s.stores, s.dropped, s.tight, s.sprints, s.unheard, s.broken, s.effects, s.voidEffects)
 }
 
 // RarestOfMemory returns the lowest count among the events of full farms.

@@ -96,7 +96,7 @@ func (c *checker) checkChunks() {
 			}
 		}
 	}
-	if c.w.plan.objects { // programs have chunks too, and stay for a while after their last use
+	if c.w.plan.objects || c.w.plan.effects || len(c.deployments) > 0 { // programs have chunks too, and stay for a while after their last use
 		return
 	}
 	stored := 0

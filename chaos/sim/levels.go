@@ -34,6 +34,9 @@ func (d *planner) addRaise() {
 // raiseToFloor commits the entry after which a new farm serves.
 func (w *world) raiseToFloor() {
 	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.FloorLevel}}
+	if w.plan.effects { // the last release refuses them
+		commands = append(commands, &scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+	}
 	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
 }
 

@@ -21,6 +21,8 @@ type expectedLoop struct {
 	left    map[string][]work // of that round by namespace, without empty lists
 	losses  int               // of stretches
 	agreed  bool              // all members vote to stop in that round
+
+	unbroken map[int][][]string // by stored rounds and position: the results of Plan.unbrokenMember
 }
 
 func (l *expectedLoop) isComplete() bool {
@@ -80,15 +82,18 @@ func (c *checker) checkLoopOrder(k *expectedTask) {
 
 // checkRemains checks at the end of a history that no record is left of earlier rounds.
 func (c *checker) checkRemains() {
-	// A message that an undo has kept has an ID that begins with the ID of its part.
+	// A message that an undo has kept has an ID that begins with the ID of its part, and so has a timer, or
+	// a message that a removal has cancelled.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
-		return c.tasks[id].step != nil || !c.tasks[id].isFromOutside
+		k := c.tasks[id]
+		isReleased := k.work.op == opEffect || k.step.isStretched() && k.final == scheduler.Cancelled
+		return !isReleased && (k.step != nil || !k.isFromOutside)
 	})
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {
 		path := strings.ReplaceAll(key, ":", "/") + "/" // in the key of an earlier attempt, a colon ends the ID
 		isInKey := func(id string) bool { return strings.Contains(path, id+"/") }
 		isItsRoute := func(id string) bool { // a failed message watches it, and a sender without a namespace has the name of its task
-			sender := id[:strings.LastIndex(id, "/")]
+			sender := id[:max(strings.LastIndex(id, "/"), 0)]
 			return c.tasks[id].endedBadly() && key == "gl/m "+c.tasks[id].namespace+" /"+sender
 		}
 		isOfKeptMessage := slices.ContainsFunc(kept, isInKey) || slices.ContainsFunc(kept, isItsRoute)
@@ -106,7 +111,8 @@ func (o *operator) checkLoopsSeen(problems []*api.Problem) {
 	for _, x := range o.allSteps {
 		namesIt := func(p *api.Problem) bool { return p.Kind == string(trouble.Loop) && p.Subject == x.id }
 		needsRepair := x.loop != nil && !x.isGivenUp() && len(x.failures()) > 0
-		if needsRepair && !slices.ContainsFunc(problems, namesIt) {
+		// A loop that catches up has yet to fail.
+		if needsRepair && !o.state.StepInfo(x.id, nil).CatchesUp && !slices.ContainsFunc(problems, namesIt) {
 			o.w.fail("unseen", "loop %s has a failed task, but the status has %v", x.id, problems)
 		}
 	}

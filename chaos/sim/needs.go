@@ -213,8 +213,12 @@ func (c *checker) taskRetried(id string) {
 		c.w.fail("retry", "task %s was retried, although its state was %s", id, c.finalState(id))
 	}
 	c.w.stats.Retried++
+	last := k.highest
+	if k.step.isStretched() { // a task that replaces a failed one of a dropped stretch continues its count
+		last = max(last, 1)
+	}
 	// A task that needs no worker may have failed again in the same step.
-	if t := c.state.Task(id); !t.State.Final() && (t.Failures != 0 || t.Losses != 0 || t.Attempt < k.highest || t.Attempt > k.highest+1) { // it may also have started in the same step
+	if t := c.state.Task(id); !t.State.Final() && (t.Failures != 0 || t.Losses != 0 || t.Attempt < k.highest || t.Attempt > last+1) { // it may also have started in the same step
 		c.w.fail("retry", "after a retry task %s has %d failures, %d losses and attempt %d; its last attempt was %d", id, t.Failures, t.Losses, t.Attempt, k.highest)
 	}
 	if u := k.unique; u != nil && u.While != scheduler.WhilePeriod {

@@ -23,7 +23,7 @@ const (
 	doDeploy   = "deploy"   // program ID, to the comma-separated patterns NS, each with an optional =TYPE; N slots; Needs; Op can be opForce
 	doRollback = "rollback" // deploy the previous version of pattern NS, with the patterns of its service
 	doUndeploy = "undeploy" // remove the deployment of pattern NS, and cancel its calls
-	doToken    = "token"    // create the token of the front
+	doToken    = "token"    // create the token of Who, which is byFront unless it is byOwner
 	doCall     = "call"     // like doSubmit, for a method of the type Arg; Who can be byFront or byDetached
 	doOperate  = "operate"  // apply Op to call ID, or to call number N of those that Op suits
 )
@@ -168,6 +168,9 @@ func (w *world) prepareObjects() {
 		secure.Members = append(secure.Members, scheduler.Member{Node: n.id, Key: scheduler.Fingerprint{3, byte(i)}})
 	}
 	commands := []scheduler.Command{secure}
+	if w.plan.effects {
+		commands = append(commands, &scheduler.Upload{Hash: chunk.HashOf([]byte(plateProgram)), Bytes: []byte(plateProgram)})
+	}
 	for i := range w.plan.Events {
 		if e := &w.plan.Events[i]; e.Do == doDeploy {
 			commands = append(commands, &scheduler.Upload{Hash: chunk.HashOf([]byte(e.ID)), Bytes: []byte(e.ID)})
@@ -187,7 +190,11 @@ func (w *world) injectForObjects(e *Event) {
 	case doUndeploy:
 		commands = append(commands, &scheduler.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil}) // an operator waits for that advice
 	case doToken:
-		commands = append(commands, &scheduler.CreateToken{Grant: front})
+		grant := front
+		if e.Who == byOwner {
+			grant = ownerGrant
+		}
+		commands = append(commands, &scheduler.CreateToken{Grant: grant})
 	case doCall:
 		commands = append(commands, e.withToken(w.callCommand(e)))
 	case doOperate:

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -25,12 +26,17 @@ type Plan struct {
 
 	objects bool // the farm is secured, and its workers run methods
 	steps   bool // clients run steps and loops
+	// In an undisturbed plan, only the events disturb the loop of stretches.go, and no crash comes
+	// before a doFail. Each moment for which an event waits must come.
+	undisturbed bool
+	unflagged   bool // that loop has no interval of its own
+	effects     bool // see effects.go
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
 // impossible at its time, such as the end of an unknown job, has no effect or is refused.
 type Event struct {
-	At  time.Duration // time since the start
+	At  time.Duration // time since the start, or since the moment When
 	Do  string        // one of the verbs below
 	Who string        // node or worker
 	ID  string        // task, job, queue or schedule
@@ -41,6 +47,9 @@ type Event struct {
 	N   int64         // a number whose meaning depends on the verb
 	Try int           // retries of a task
 	For time.Duration // duration or difference
+
+	When     string // a moment of a loop with its earliest round, see moments.go
+	Priority int    // of a task
 
 	After           string        // comma-separated dependencies; N decides their condition
 	Within, Backoff time.Duration // deadline after submission; wait before the first retry
@@ -328,22 +337,21 @@ func (p *Plan) String() string {
 		}
 		b.WriteString("\n")
 	}
-	if p.Offers {
-		b.WriteString("offers\n")
-	}
-	if p.objects {
-		b.WriteString("objects\n")
-	}
-	if p.steps {
-		b.WriteString("steps\n")
-	}
-	if p.Calm {
-		b.WriteString("calm\n")
+	for _, name := range slices.Sorted(maps.Keys(p.properties())) {
+		if *p.properties()[name] {
+			b.WriteString(name + "\n")
+		}
 	}
 	for i := range p.Events {
 		fmt.Fprintf(&b, "%s\n", p.Events[i].String())
 	}
 	return b.String()
+}
+
+// properties returns the fields that a transcript sets with a single word.
+func (p *Plan) properties() map[string]*bool {
+	return map[string]*bool{"calm": &p.Calm, "offers": &p.Offers, "objects": &p.objects, "steps": &p.steps,
+		"undisturbed": &p.undisturbed, "unflagged": &p.unflagged, "effects": &p.effects}
 }
 
 // String returns the event as one line of a transcript.
@@ -373,7 +381,8 @@ func (e *Event) fields() []planField {
 	return []planField{
 		text("who", &e.Who), text("id", &e.ID), text("ns", &e.NS), text("op", &e.Op), text("job", &e.Job), text("arg", &e.Arg), text("after", &e.After), length("within", &e.Within), length("backoff", &e.Backoff),
 		text("queue", &e.Queue), text("key", &e.Key), text("unique", &e.Unique), text("needs", &e.Needs), text("asks", &e.Asks),
-		text("reads", &e.Reads), text("writes", &e.Writes), text("omits", &e.Omits),
+		text("reads", &e.Reads), text("writes", &e.Writes), text("omits", &e.Omits), text("when", &e.When),
+		{"priority", func() string { return nonzero(e.Priority, e.Priority) }, func(s string) (err error) { e.Priority, err = strconv.Atoi(s); return err }},
 		{"n", func() string { return nonzero(e.N, e.N) }, func(s string) (err error) { e.N, err = strconv.ParseInt(s, 10, 64); return err }},
 		{"try", func() string { return nonzero(e.Try, e.Try) }, func(s string) (err error) { e.Try, err = strconv.Atoi(s); return err }},
 		{"for", func() string { return nonzero(e.For, e.For) }, func(s string) (err error) { e.For, err = time.ParseDuration(s); return err }},
@@ -411,20 +420,8 @@ func Parse(text string) (*Plan, error) {
 }
 
 func (p *Plan) parseLine(words []string) (err error) {
-	if words[0] == "calm" {
-		p.Calm = true
-		return nil
-	}
-	if words[0] == "offers" {
-		p.Offers = true
-		return nil
-	}
-	if words[0] == "objects" {
-		p.objects = true
-		return nil
-	}
-	if words[0] == "steps" {
-		p.steps = true
+	if property := p.properties()[words[0]]; property != nil {
+		*property = true
 		return nil
 	}
 	if len(words) < 2 {

@@ -186,7 +186,7 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	}
 }
 
-// startsBefore compares two waiting tasks. No plan states a priority, but farm raises some, as for subtasks in a full farm.
+// startsBefore compares two waiting tasks. Farm raises some priorities by itself, as for subtasks in a full farm.
 func (c *checker) startsBefore(t, other *scheduler.TaskRecord) bool {
 	if t.Priority != other.Priority {
 		return t.Priority > other.Priority

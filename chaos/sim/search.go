@@ -91,6 +91,7 @@ func (f *Found) Report(out io.Writer) {
 		fmt.Fprintf(out, "%d rounds, %d tasks resumed with their step, %d namespaces restored by an undo\n", s.rounds, s.repaired, s.restored)
 		fmt.Fprintf(out, "%d stretches stored, %d lost, %d stores for lack of memory\n", s.stores, s.dropped, s.tight)
 		fmt.Fprintf(out, "%d sprints ended, %d of them without all answers, %d faults between their batches\n", s.sprints, s.unheard, s.broken)
+		fmt.Fprintf(out, "%d timers, requests and other effects of stored rounds, %d of dropped rounds\n", s.effects, s.voidEffects)
 	}
 	if s.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",

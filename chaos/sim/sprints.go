@@ -57,7 +57,7 @@ func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 // random delay decides whether the message arrives before that.
 func (l *link) mayBreakWave() {
 	w, random := l.node.w, l.worker.rnd
-	if w.plan.Calm || w.healthy || random.IntN(piecesPerFault) > 0 {
+	if w.plan.Calm || w.plan.undisturbed || w.healthy || random.IntN(piecesPerFault) > 0 {
 		return
 	}
 	faults := []Event{{Do: doDepose}}
@@ -74,8 +74,9 @@ func (l *link) mayBreakWave() {
 	})
 }
 
-// handOver is like deposeNow, but first lets the sprints return to the log, as a leader does that drains.
-func (w *world) handOver(n *node, deadline time.Duration) {
+// withoutSprints calls a function that ends a leadership. It first lets the sprints return to the log, as a
+// leader does that drains.
+func (w *world) withoutSprints(n *node, deadline time.Duration, end func()) {
 	if w.leader != n {
 		return
 	}
@@ -83,12 +84,12 @@ func (w *world) handOver(n *node, deadline time.Duration) {
 	switch {
 	case !n.roster.RunsSprints():
 	case w.now < deadline:
-		n.after(5*time.Millisecond, func() { w.handOver(n, deadline) })
+		n.after(5*time.Millisecond, func() { w.withoutSprints(n, deadline, end) })
 		return
 	default:
 		w.hasHastyEnd = true
 	}
-	w.deposeNow(n)
+	end()
 }
 
 // workOf returns the work of an attempt. A call of a sprint has no encoded one.
@@ -100,7 +101,9 @@ func workOf(a *attempts.Attempt) work {
 }
 
 // isLongCall reports whether an attempt outlasts the leader's patience with a wave.
-func (x *execution) isLongCall() bool { return x.InSprint && hashOf("long "+x.Task)%300 == 0 }
+func (x *execution) isLongCall() bool {
+	return x.InSprint && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
+}
 
 // stopsCallOf reports whether the worker is stopping the call for which a reporting task stands.
 func (k *worker) stopsCallOf(a *attempts.Attempt) bool {

@@ -11,15 +11,17 @@ import (
 
 // expectedSteps is the part of the checker for steps.
 type expectedSteps struct {
-	steps    map[string]*expectedStep // the newest with each ID
-	allSteps []*expectedStep
-	layers   map[string][]layer // by namespace, see undocheck.go
-	undoes   map[string]*expectedStep
-	spent    []string // IDs of the tasks of loops that farm has forgotten
+	steps         map[string]*expectedStep // the newest with each ID
+	allSteps      []*expectedStep
+	layers        map[string][]layer // by namespace, see undocheck.go
+	undoes        map[string]*expectedStep
+	storedEffects map[string]bool // see effects.go
+	spent         []string        // IDs of the tasks of loops that farm has forgotten
 }
 
 func newExpectedSteps() expectedSteps {
-	return expectedSteps{steps: map[string]*expectedStep{}, layers: map[string][]layer{}, undoes: map[string]*expectedStep{}}
+	return expectedSteps{steps: map[string]*expectedStep{}, layers: map[string][]layer{}, undoes: map[string]*expectedStep{},
+		storedEffects: map[string]bool{}}
 }
 
 // expectedStep is a plain step or a loop.
@@ -51,7 +53,10 @@ func (x *expectedStep) unfinished() []*expectedTask {
 }
 
 func (x *expectedStep) failures() []*expectedTask {
-	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool { return !k.endedBadly() })
+	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool {
+		isDismissed := x.isStretched() && k.final == scheduler.Cancelled && !k.givenUp // by the removal of its member
+		return !k.endedBadly() || isDismissed
+	})
 }
 
 // expectsMore reports whether farm must still run a round, or remove a failed task.
@@ -93,7 +98,7 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
 			parts: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
 		if cmd.Rounds > 0 {
-			x.loop = &expectedLoop{}
+			x.loop = &expectedLoop{unbroken: map[int][][]string{}}
 		}
 		c.steps[x.id] = x
 		c.allSteps = append(c.allSteps, x)
@@ -103,6 +108,9 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 	}
 	x.undone = false
 	x.openings++
+	if x.isStretched() && cmd.Resume {
+		c.w.failure.isFinal = false
+	}
 	x.resumed = x.resumed || cmd.Resume
 	if x.loop != nil {
 		x.loop.rounds, x.loop.stopped = int(cmd.Rounds), false

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/api"
@@ -16,7 +17,7 @@ import (
 
 // Verbs of events in plans with steps.
 const (
-	doStep   = "step"   // open step ID with N rounds, in one namespace for each letter of NS; Op can be opResume
+	doStep   = "step"   // open step ID with N rounds, in one namespace for each letter of NS; Op can be opResume, and Who byOwner
 	doPart   = "part"   // submit the part of plain step ID for position N
 	doChange = "change" // apply Op to step ID
 	doMeddle = "meddle" // apply opCancel, opRetry or opRemove to task N of those in step ID that suit it
@@ -62,7 +63,9 @@ func drawSteps(seed uint64) *Plan {
 	d.addMemory()
 	d.addLoopInFullFarm()
 	if seed%2 == 0 {
+		d.plan.unflagged, d.plan.effects = d.below(2) == 0, d.below(2) == 0
 		d.addStretchedLoop()
+		d.addCrashesAroundEffects()
 		d.preventSprints()
 		d.addPlannedEnds()
 	}
@@ -144,6 +147,8 @@ func (d *planner) addLoopInFullFarm() {
 func (w *world) injectForSteps(e *Event) {
 	x := w.checker.steps[e.ID]
 	switch {
+	case e.Do == doStep && e.Who == byOwner:
+		w.send(scheduler.WithToken(ownerID(), w.openCommand(e.ID, letters(e.NS), int(e.N), false)))
 	case e.Do == doStep:
 		w.send(w.openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
 	case e.Do == doChange:
@@ -175,8 +180,15 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 	if rounds > 0 || resume {
 		c.Task = partCommand(id)
 	}
+	if id != stretchedID && rounds > 0 { // any stated limit keeps the rounds ordinary, and this is the usual one
+		c.Task.Options = &scheduler.TaskOptions{FailAfterLosses: scheduler.MaxLosses + 1}
+	}
 	if id == stretchedID && rounds > 0 {
 		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
+		if w.plan.effects {
+			part := methodPart()
+			c.Task.Body, c.Task.Options = part.Body, part.Options
+		}
 	}
 	return c
 }
@@ -184,7 +196,7 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 func (w *world) meddle(x *expectedStep, e *Event) {
 	list := x.failures()
 	if e.Op == opCancel {
-		list = x.unfinished()
+		list = slices.DeleteFunc(x.unfinished(), func(k *expectedTask) bool { return k.work.op == opEffect })
 	}
 	if len(list) == 0 {
 		return
@@ -214,12 +226,19 @@ func (c *checker) completeSteps() {
 			if len(x.unfinished()) > 0 && lacksPart {
 				c.w.send(&scheduler.ChangeStep{ID: x.id, Change: scheduler.SealStep})
 			}
-		case len(x.failures()) > 0:
+		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == scheduler.Running: // see checkFailedLoop
+		case len(x.failures()) > 0, x.isStretched() && c.hasLostOwner():
 			c.w.repeatLoop(x, true)
 		case x.loop.stopped && !x.loop.isComplete():
 			c.w.repeatLoop(x, false)
 		}
 	}
+}
+
+// hasLostOwner reports whether the loop of stretches.go has failed because its token was removed.
+func (c *checker) hasLostOwner() bool {
+	x := c.state.StepInfo(stretchedID, nil)
+	return x.State == scheduler.Failed && strings.Contains(x.Refusal, ownerID())
 }
 
 // ---- the operator ----

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,7 @@ const (
 	newsReceiver   = "z" // gets a message from the first member in each round that newsEvery divides
 	newsEvery      = 9
 	thankEvery     = 2
+	detourEvery    = 6 // in these rounds a message has an option, so a sprint ends and the next one opens on its drafts
 )
 
 // Operations of that loop.
@@ -42,7 +44,7 @@ const (
 )
 
 func (k work) isOfStretchedLoop() bool {
-	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews}, k.op)
+	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews, opEstate}, k.op)
 }
 
 // addStretchedLoop adds the loop, and a user who interrupts it and works in its namespaces.
@@ -66,6 +68,9 @@ func (d *planner) addStretchedLoop() {
 // storeEvery returns the interval of the loop. It is a few rounds, or most of them. Among planned
 // ends, it is longer than the loop, so that workers join old stretches.
 func (p *Plan) storeEvery() time.Duration {
+	if p.unflagged {
+		return 0
+	}
 	if p.hasOnlyPlannedEnds() {
 		return time.Hour
 	}
@@ -83,14 +88,16 @@ func (p *Plan) draftLimits() attempts.DraftLimits {
 
 // runInStretchedLoop completes the report of a task.
 func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
-	place, r, items := x.Place(), report.Complete, x.cachedItems()
-	luck := hashOf(fmt.Sprint(x.Task, x.Number))
+	luck, r := hashOf(fmt.Sprint(x.Task, x.Number)), report.Complete
 	switch {
-	case place.Round == 0: // as in runInStep
+	case x.Place().Round == 0: // as in runInStep
 		r.Ending = api.Ending_STOPPED
 		return
-	case luck%150 == 0:
-		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/150%2]
+	case x.failAsPlanned(r):
+		return
+	case k.w.plan.undisturbed:
+	case luck%300 == 0:
+		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/300%2]
 		return
 	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its drafts
 		k.after(k.w.plan.Task/4, func() {
@@ -102,56 +109,103 @@ func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 			k.tracker.Limits = k.w.plan.draftLimits()
 		})
 	}
+	k.w.countFinishedRounds(x)
+	x.runCall(report, int(luck>>8%100))
+}
+
+// runCall completes the report of a call that succeeds. A part pays the given amount.
+func (x *execution) runCall(report *attempts.Report, amount int) {
+	place, r, items := x.Place(), report.Complete, x.cachedItems()
 	total, _ := strconv.Atoi(items[totalKey])
-	send := func(namespace string, message work) {
-		id := fmt.Sprint(x.Task, "/", len(r.Submits)+1)
-		r.Submits = append(r.Submits, &api.Submit{Id: id, Namespace: namespace, Work: &api.Work{IsMessage: true, Call: "do", Inputs: [][]byte{message.body()}}})
-	}
-	deed, size := fmt.Sprint(x.work.op, place.Round), len(place.Group)
+	size := len(place.Group)
 	switch x.work.op {
 	case opTurn:
-		amount := int(luck >> 8 % 100)
 		total -= amount
-		send(place.Group[(place.Position+place.Round)%size], work{op: opPay, n: amount})
-		send(place.Group[place.Round%size], work{op: opGreet, n: place.Position})
-		if place.Position == 0 && place.Round%newsEvery == 0 {
-			send(newsReceiver, work{op: opNews})
+		payment := x.sendInLoop(r, place.Group[(place.Position+place.Round)%size], work{op: opPay, n: amount})
+		x.sendInLoop(r, place.Group[place.Round%size], work{op: opGreet, n: place.Position})
+		if place.Position == 0 && place.Round%detourEvery == 0 {
+			payment.Timeout = int64(time.Hour)
 		}
-	case opPay:
+		if place.Position == 0 && place.Round%newsEvery == 0 {
+			x.sendInLoop(r, newsReceiver, work{op: opNews})
+		}
+	case opPay, opEstate:
 		total += x.work.n
 	case opGreet:
-		deed += fmt.Sprint("by", x.work.n)
 		if place.Round%thankEvery == 0 && x.work.n != place.Position { // so a worker can have no call in that wave
-			send(place.Group[x.work.n], work{op: opThank})
+			x.sendInLoop(r, place.Group[x.work.n], work{op: opThank})
 		}
 	}
-	addChanges(report, &scheduler.Delta{Put: []scheduler.Item{
-		{Key: roundsKey, Value: []byte(items[roundsKey] + deed + " ")},
-		{Key: totalKey, Value: fmt.Append(nil, total)},
-	}})
+	if x.deed() == x.worker.w.plan.removingDeed(place.Round, place.Position, size) {
+		x.sendInLoop(r, place.Group[1], work{op: opEstate, n: total})
+		r.Removes = true
+		if place.Round == selfCancelRound && x.InStretch() {
+			x.worker.w.finishedRounds.mayRepeat = true
+		}
+		return
+	}
+	changes := &scheduler.Delta{Put: []scheduler.Item{{Key: totalKey, Value: fmt.Append(nil, total)}}}
+	if x.work.op != opEstate {
+		changes.Put = append(changes.Put, scheduler.Item{Key: roundsKey, Value: []byte(items[roundsKey] + x.deed() + " ")})
+	}
+	if sent := x.addEffect(r); sent != "" {
+		changes.Put = append(changes.Put, scheduler.Item{Key: sentKey, Value: []byte(items[sentKey] + sent)})
+	}
+	changes.Sort()
+	addChanges(report, changes)
 }
 
-// unbrokenMember returns the variable roundsKey of a member after some rounds.
-func unbrokenMember(rounds, position, size int) string {
+// deed returns the word that a call adds to the variable roundsKey.
+func (x *execution) deed() string {
+	deed := fmt.Sprint(x.work.op, x.Place().Round)
+	if x.work.op == opGreet {
+		deed += fmt.Sprint("by", x.work.n)
+	}
+	return deed
+}
+
+// deedsIn returns the calls of a member in one round, with a removalMark after a call that removes it.
+func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
+	remover, isRemoved := p.removingDeed(round, position, size), false
+	add := func(op, suffix string) {
+		deed := op + strconv.Itoa(round) + suffix
+		if deed == remover {
+			deeds, isRemoved = append(deeds, deed+" "+removalMark), true
+			return
+		}
+		deeds = append(deeds, deed+" ")
+	}
+	add(opTurn, "")
+	for sender := range size {
+		if (sender+round)%size == position {
+			add(opPay, "")
+		}
+		isCancelled := isRemoved && sender == position
+		if round%size == position && !isCancelled {
+			add(opGreet, "by"+strconv.Itoa(sender))
+		}
+	}
+	if round%thankEvery == 0 && round%size != position {
+		add(opThank, "")
+	}
+	return deeds
+}
+
+// unbrokenMember returns the variable roundsKey of a member after some rounds, and then its value after
+// each call of the next round.
+func (p *Plan) unbrokenMember(rounds, position, size int) []string {
 	var deeds strings.Builder
 	for round := 1; round <= rounds; round++ {
-		fmt.Fprintf(&deeds, "%s%d ", opTurn, round)
-		for sender := range size {
-			if (sender+round)%size == position {
-				fmt.Fprintf(&deeds, "%s%d ", opPay, round)
-			}
-			if round%size == position {
-				fmt.Fprintf(&deeds, "%s%dby%d ", opGreet, round, sender)
-			}
-		}
-		if round%thankEvery == 0 && round%size != position {
-			fmt.Fprintf(&deeds, "%s%d ", opThank, round)
-		}
+		deeds.WriteString(strings.Join(p.deedsIn(round, position, size), ""))
 	}
-	return deeds.String()
+	values := []string{afterRemovals(deeds.String())}
+	for _, deed := range p.deedsIn(rounds+1, position, size) {
+		values = append(values, afterRemovals(values[len(values)-1]+deed))
+	}
+	return values
 }
 
-// unbrokenNews is like unbrokenMember for newsReceiver.
+// unbrokenNews returns the variable roundsKey of newsReceiver after some rounds.
 func unbrokenNews(rounds int) (deeds string) {
 	for round := newsEvery; round <= rounds; round += newsEvery {
 		deeds += fmt.Sprintf("%s%d ", opNews, round)
@@ -174,8 +228,9 @@ func (c *checker) findStretchedTasks(effects []scheduler.Effect) {
 		}
 	}
 	for _, t := range append(list, c.state.Live("", "", 1<<30)...) {
-		if c.tasks[t.ID] == nil && strings.HasPrefix(t.ID, stretchedID+"/") {
-			c.addToStep(x, t.ID, t.Namespace, work{op: opTurn})
+		isOwn := strings.HasPrefix(t.ID, stretchedID+"/") || strings.HasPrefix(t.ID, chosenPrefix)
+		if c.tasks[t.ID] == nil && isOwn {
+			c.addToStep(x, t.ID, t.Namespace, readWork(t.ReadBody()))
 		}
 	}
 }
@@ -188,7 +243,7 @@ func (c *checker) hasOpenStretch(x *expectedStep) bool {
 
 // checkStretchedLoop checks that the committed state is one that an unbroken loop could have.
 func (c *checker) checkStretchedLoop(x *expectedStep) {
-	for _, name := range append(slices.Clone(x.group), newsReceiver) {
+	for _, name := range append(slices.Clone(x.group), newsReceiver, effectReceiver) {
 		c.adoptNamespace(name)
 	}
 	got := c.state.StepInfo(x.id, nil)
@@ -214,23 +269,28 @@ func (c *checker) checkStretchedLoop(x *expectedStep) {
 	if isFirstRun && !isCommitting {
 		c.compareWithUnbroken(x, got.Done, got.RunningRound == got.Done || c.hasOpenStretch(x))
 	}
+	if c.w.plan.undisturbed {
+		c.checkFailedLoop(x, got)
+	}
 }
 
 // compareWithUnbroken checks the namespaces of the loop. They show a round exactly, or a part of the next.
 func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool) {
-	first, last := int(done), int(done)
-	if !isExact {
-		last++
-	}
-	compare := func(name, least, most string) {
-		if got := c.namespace(name).items[roundsKey]; !strings.HasPrefix(got, least) || !strings.HasPrefix(most, got) {
+	compare := func(name string, values []string) {
+		if isExact {
+			values = values[:1]
+		}
+		if got := c.namespace(name).items[roundsKey]; !slices.Contains(values, got) {
 			c.w.fail("stretch", "after %d stored rounds, %s has %q", done, name, got)
 		}
 	}
-	compare(newsReceiver, unbrokenNews(first), unbrokenNews(last))
-	sum := 0
+	compare(newsReceiver, []string{unbrokenNews(int(done)), unbrokenNews(int(done) + 1)})
+	sum, unbroken := 0, x.loop.unbroken
 	for position, name := range x.group {
-		compare(name, unbrokenMember(first, position, len(x.group)), unbrokenMember(last, position, len(x.group)))
+		if len(unbroken[int(done)]) == position {
+			unbroken[int(done)] = append(unbroken[int(done)], c.w.plan.unbrokenMember(int(done), position, len(x.group)))
+		}
+		compare(name, unbroken[int(done)][position])
 		total, _ := strconv.Atoi(c.namespace(name).items[totalKey])
 		sum += total
 	}
@@ -252,15 +312,19 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 // the variables of other tasks are unchanged.
 func (c *checker) adoptNamespace(name string) {
 	d, n := c.namespace(name), c.state.Namespace(name)
-	if n == nil || n.Version == d.version() {
+	items, version := namespaceItems(c.state, name), uint64(0)
+	if n != nil {
+		version = n.Version
+	}
+	if version == d.version() && maps.Equal(items, d.items) {
 		return
 	}
-	items := namespaceItems(c.state, name)
+	c.followStoredEffects(items)
 	if items["log"] != d.items["log"] {
 		c.w.fail("stretch", "the loop has changed the log of %s from %q to %q", name, d.items["log"], items["log"])
 	}
-	d.items = items
-	for d.version() < n.Version {
+	d.items, d.versions = items, d.versions[:min(version, d.version())] // a removal lowers the version
+	for d.version() < version {
 		d.versions = append(d.versions, items)
 	}
 }

@@ -176,6 +176,9 @@ func (c *checker) checkOverdue() {
 		if k.deadline > 0 && c.clock >= k.deadline {
 			c.w.fail("deadline", "task %s is unfinished %d ns after its deadline", id, c.clock-k.deadline)
 		}
+		if k.work.op == opEffect { // the checker has no model of its dependencies
+			continue
+		}
 		if waits := len(c.state.Task(id).Awaits()) > 0; waits && (k.mayStart() || k.cannotStart()) {
 			c.w.fail("after", "task %s still waits, although its dependencies are decided: %v", id, k.after)
 		}

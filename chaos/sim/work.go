@@ -188,6 +188,7 @@ func applyChange(items map[string]string, c *scheduler.Delta) map[string]string 
 // namespace, from which a restore counts back.
 func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 	c := &scheduler.Submit{ID: e.ID, Namespace: e.NS, Job: e.Job, Kind: scheduler.Run, Retries: uint32(e.Try), Delay: int64(e.For), Options: e.submitOptions()}
+	c.Priority = int32(e.Priority)
 	if e.Job != "" {
 		c.Inputs = 1
 	}

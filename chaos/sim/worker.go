@@ -26,6 +26,7 @@ type worker struct {
 	up          bool
 	stopped     bool // its process is stopped until resume
 	wasPaused   bool // it has ever been stopped
+	isRetiring  bool // see doRetire
 	inbox       []func()
 	cutUntil    time.Duration
 	sick        sickness
@@ -287,6 +288,7 @@ func (k *worker) receive(l *link, instructions []*api.Instruction) {
 		if a := i.GetAssign(); a.GetJob() != "" && slices.ContainsFunc(k.has, isHandler) {
 			a.Spec = &api.JobSpec{} // the bodies of simulated tasks name no handler, so the tracker expects a program
 		}
+		k.w.followAssignment(i.GetAssign().GetStep())
 		if i.GetWelcome() != nil {
 			k.welcome()
 		} else if !k.tracker.Handle(i, k.now()) {
@@ -338,6 +340,12 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	}
 	if x.work.shares() {
 		x.view = k.viewOf(x)
+	}
+	if x.work.isOfStretchedLoop() {
+		k.w.checkRepetition(x)
+		k.w.followCall(a, x.work.op)
+	} else if t := k.w.checker.state.Task(a.Task); t != nil && t.Priority > 0 {
+		k.w.finishedRounds.urgentBy = 0
 	}
 	k.useCheckpoints(x)
 	k.w.checker.instructions[x.id()] = a.Assign
@@ -416,6 +424,8 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Ending, r.Done = api.Ending_FAILURE, 0
 	case x.work.shares():
 		x.reportShared(&report)
+	case op == opEffect:
+		x.runEffect(&report)
 	case x.work.isOfStretchedLoop():
 		k.runInStretchedLoop(x, &report)
 	case x.work.isOfStep():

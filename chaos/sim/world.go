@@ -81,6 +81,9 @@ type EventCounts struct {
 	sprints  int // that have returned to the log
 	unheard  int // those that have ended without all answers
 	broken   int // faults directly after a batch or an answer
+
+	effects     int // of stored rounds
+	voidEffects int // of rounds that were dropped
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -131,6 +134,8 @@ func (s *EventCounts) add(o EventCounts) {
 	s.sprints += o.sprints
 	s.unheard += o.unheard
 	s.broken += o.broken
+	s.effects += o.effects
+	s.voidEffects += o.voidEffects
 	s.Snapshots += o.Snapshots
 }
 
@@ -209,7 +214,13 @@ type world struct {
 	trace   []string
 	err     error
 
-	hasHastyEnd bool // a planned end has run out of time
+	waiting   []*Event      // for their moments
+	faultsEnd time.Duration // time at which all scheduled events are over
+
+	hasHastyEnd    bool // a planned end has run out of time
+	finishedRounds finishedRounds
+	failure        plannedFailure
+	lastEffect     int // number of the newest effect, see effects.go
 }
 
 // epoch is the wall-clock time at the start, in Unix nanoseconds.
@@ -218,6 +229,7 @@ const epoch = int64(1_700_000_000_000_000_000)
 func newWorld(p *Plan, dir string) *world {
 	w := &world{plan: p, dir: dir, calls: map[string]*clientCall{}, chunks: map[chunk.Hash][]byte{}, chunksLost: map[string]bool{}, hash: fnv.New64a()}
 	w.rnd = w.random("world")
+	w.finishedRounds.begun = map[string]bool{}
 	w.checker = newChecker(w)
 	for i := range p.Nodes {
 		w.nodes = append(w.nodes, newNode(w, i+1))
@@ -327,14 +339,16 @@ func (w *world) run() (err error) {
 		}
 	}()
 	w.start()
-	end := settling
+	w.faultsEnd = settling
 	for i := range w.plan.Events {
-		e := &w.plan.Events[i]
-		w.at(e.At, func() { w.inject(e) })
-		end = max(end, e.At+settling)
+		if e := &w.plan.Events[i]; e.When != "" {
+			w.waiting = append(w.waiting, e)
+		} else {
+			w.schedule(e, e.At)
+		}
 	}
-	w.at(end, w.heal)
-	w.runUntilFinished(end)
+	w.at(w.faultsEnd, w.healWhenDue)
+	w.runUntilFinished()
 	if w.operator != nil {
 		w.operator.completeMessages()
 	}
@@ -342,10 +356,29 @@ func (w *world) run() (err error) {
 	return nil
 }
 
-// runUntilFinished handles events until all work is done. No fault happens after the time end.
-func (w *world) runUntilFinished(end time.Duration) {
+// schedule lets an event happen at a time, before the end of all faults.
+func (w *world) schedule(e *Event, at time.Duration) {
+	w.at(at, func() { w.inject(e) })
+	w.faultsEnd = max(w.faultsEnd, at+settling)
+}
+
+// healWhenDue ends all faults after the last event.
+func (w *world) healWhenDue() {
+	switch {
+	case w.now < w.faultsEnd:
+		w.at(w.faultsEnd, w.healWhenDue)
+	case w.plan.undisturbed && (len(w.waiting) > 0 || w.isInPlannedEnd()):
+		w.after(settling, w.healWhenDue)
+	default:
+		w.waiting = nil
+		w.heal()
+	}
+}
+
+// runUntilFinished handles events until all work is done.
+func (w *world) runUntilFinished() {
 	for !w.finished() {
-		if w.now > max(end, w.checker.lastEnd)+patience {
+		if w.now > max(w.faultsEnd, w.checker.lastEnd)+patience {
 			w.fail("live", "no task ends any more, although all faults are over: %s", w.checker.unfinished())
 		}
 		w.stats.Events++
@@ -377,7 +410,7 @@ func (w *world) start() {
 	}
 	w.append(record{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
 	w.raiseToFloor()
-	if w.plan.objects {
+	if w.plan.objects || w.plan.undisturbed || w.plan.effects {
 		w.prepareObjects()
 	}
 	w.elect()

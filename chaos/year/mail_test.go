@@ -143,7 +143,7 @@ func (f *farm) startLoop() {
 	grid := f.View("grid1", "grid2", "grid3", "grid4")
 	_, err := grid.Exec(f.life, "count := 0")
 	f.must(err)
-	loop := exec.Command(f.command, "exec", "--detach", "--id", "loop", "--rounds", "1000000", "grid{1..4}", "count++")
+	loop := exec.Command(f.command, "exec", "--detach", "--id", "loop", "--rounds", "1000000", "--store-every", "1ms", "grid{1..4}", "count++")
 	loop.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(f.nodes.Addrs(), ","), "FARM_TOKEN="+f.nodes.Token())
 	loop.Stderr = os.Stderr
 	f.must(loop.Run())

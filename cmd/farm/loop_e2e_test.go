@@ -67,9 +67,9 @@ func turn() int {
 	f.want(0, `"loops":[{"id":"a","state":"failed","namespaces":"a{0..1}","work":"turn()","rounds":3,"done":1,`, "", "status", "--json")
 	f.want(0, "broken", "", "task", "show", "a")
 	f.want(1, "", "broken", "task", "wait", "a")
-	f.want(0, "a0: 20\na1: 1\n", "loop a has not ended", "get", "a*", "n")
+	f.want(0, "a0: 2\na1: 1\n", "loop a has", "get", "a*", "n")
 	f.want(0, "", "", "set", "a1", "bad", "0")
-	f.want(0, "20", "warning: loop a has failed in round 2", "exec", "a0", "n")
+	f.want(0, "2\n", "warning: loop a has failed in round 2", "exec", "a0", "n")
 	for range 2 {
 		f.want(0, "a0: 230\na1: 120\n", "ended after round 3 of 3", "exec", "--id", "a", "--resume", "{}", "--rounds", "3", "a*", "turn()")
 	}
@@ -109,9 +109,9 @@ func (f loopFarm) stopsAndContinues() {
 	f.want(0, "b\n", "", append([]string{"exec", "--detach"}, loop...)...)
 	awaitProgress()
 	f.want(0, "1000000\tb{0..1}", "", "status")
-	f.want(0, "", "warning: loop b runs round", "exec", "b*", "n")
+	f.want(0, "", "loop b runs", "exec", "b*", "n")
 	f.want(4, "", "ID of a loop", "exec", "--id", "b", "b0", "n++")
-	f.want(0, "", "after round", "task", "cancel", "b")
+	f.want(0, "", "loop b ", "task", "cancel", "b")
 	wantStopped()
 	f.want(0, "", "", "task", "remove", "b")
 	f.want(1, "", "not found", "task", "show", "b")

@@ -17,12 +17,11 @@ func TestStoreEveryOnARealFarm(t *testing.T) {
 	dir := t.TempDir()
 	startFarm(t, dir, "--slots", "1")
 	for _, engine := range []string{"vm", "yaegi"} {
-		t.Run(engine, func(t *testing.T) { loopFarm{t, dir}.dropsRoundsAtAFailure(engine) })
+		t.Run(engine, func(t *testing.T) { loopFarm{t, dir}.storesTheRoundBeforeAFailure(engine) })
 	}
 	t.Run("retry", func(t *testing.T) { loopFarm{t, dir}.repeatsRoundsAtARetry() })
 	t.Run("stop", func(t *testing.T) { loopFarm{t, dir}.storesForOthersAndAtAStop() })
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.storesMethodsAtAVote() })
-	t.Run("without the flag", func(t *testing.T) { loopFarm{t, dir}.resumesWithoutTheFlag() })
 	t.Run("refusals", func(t *testing.T) { loopFarm{t, dir}.refusesStoreEvery() })
 }
 
@@ -44,7 +43,7 @@ func inEach(prefix string, value any) (lines string) {
 	return lines
 }
 
-func (f loopFarm) dropsRoundsAtAFailure(engine string) {
+func (f loopFarm) storesTheRoundBeforeAFailure(engine string) {
 	id, group := engine, engine+"{0..4}"
 	loop := func(rounds string, flags ...string) []string {
 		return append(append([]string{"exec", "--id", id}, flags...), "--rounds", rounds, "--store-every", "1h", group, "turn()")
@@ -54,21 +53,19 @@ func (f loopFarm) dropsRoundsAtAFailure(engine string) {
 	said := runProcess(f.T, f.dir, "", loop("9")...).err
 	for _, line := range []string{
 		engine + "4: panic: broken",
-		"has failed in round 7 of 9; the namespaces show round 1\n",
+		"has failed in round 7 of 9\n",
 		"to continue the loop: farm exec --id " + id + " --resume '{}' --rounds 9 --store-every 1h",
-		"use that command with --rounds 6\n",
 	} {
 		if !strings.Contains(said, line) {
 			f.Errorf("the failure lacks %q: %s", line, said)
 		}
 	}
-	f.want(0, inEach(engine, 1), "has last stored round 1", "get", group, "n")
-	f.want(0, "7 1 3600", "", "task", "show", "-o", "{{.failed_round}} {{.done}} {{.store_every}}", id)
-	f.want(0, "in round 7, and the namespaces show round 1", "", "status")
-	f.want(0, inEach(engine, 6), "ended after round 6", loop("6", "--resume", "{}")...)
+	f.want(0, inEach(engine, 6), "", "get", group, "n")
+	f.want(0, "7 6 3600", "", "task", "show", "-o", "{{.failed_round}} {{.done}} {{.store_every}}", id)
+	f.want(0, "a task of round 7 has failed", "", "status")
 	f.want(0, inEach(engine, 21), "", "get", group, "sum")
 	f.want(0, "", "", "set", group, "bad", "0")
-	f.want(0, inEach(engine, 9), "ended after round 9", loop("9")...)
+	f.want(0, inEach(engine, 9), "ended after round 9", loop("9", "--resume", "{}")...)
 	f.want(0, inEach(engine, 45), "", "get", group, "sum")
 }
 
@@ -131,20 +128,6 @@ func (f loopFarm) storesMethodsAtAVote() {
 	f.want(0, "", "", "deploy", "--ns", "d*=Ring", ring)
 	f.want(0, "d0: 4\n", agreed, "call", "--rounds", "9", "--store-every", "1h", "d{0..1}", "Pass", "4")
 	f.want(0, "d0: 2345\nd1: 1234\n", "", "get", "d*", "Sum")
-}
-
-// A timer fails the loop. The printed command lacks the flag, and the messages keep the argument.
-func (f loopFarm) resumesWithoutTheFlag() {
-	f.want(0, "", "", "exec", "w", `import ("farm"; "time"); heard := ""; func Hear(int) { heard += farm.Arg("word") }
-func turn() {
-	farm.Send("w", "Hear", 0)
-	if farm.Round() == 3 { farm.Submit(farm.Task{Source: "0", Delay: time.Hour}) }
-}`)
-	const printed = "to continue the loop: farm submit --id w --resume '{}' --arg word=x --rounds 4 -c"
-	f.want(2, "", printed, "submit", "--id", "w", "--ns", "w", "--arg", "word=x", "--store-every", "1h", "--rounds", "4", "-c", "turn()")
-	f.want(0, "and without --store-every", "", "task", "show", "w")
-	f.want(0, "", "", "submit", "--id", "w", "--resume", "{}", "--arg", "word=x", "--rounds", "4", "-c", "turn()", "--ns", "w")
-	f.want(0, "xxxx", "", "get", "w", "heard")
 }
 
 func (f loopFarm) refusesStoreEvery() {

@@ -46,7 +46,7 @@ func TestShowcase(t *testing.T) {
 	f := devFarm{t, binary, t.TempDir()}
 	f.start("--kill-every", "10s")
 	rounds := 300
-	const submit = "submit --id magnet --ns film{0..3} --call Strip.Step --rounds %d --store-every 2s --out-dir %s"
+	const submit = "submit --id magnet --ns film{0..3} --call Strip.Step --rounds %d --out-dir %s"
 	simulate := func(folder string) string { return f.run(fmt.Sprintf(submit, rounds, folder), source) }
 	if *pictures {
 		args := strings.Fields(fmt.Sprintf(submit, rounds, "frames"))

@@ -39,8 +39,8 @@ func shuffle() {
 }
 EOF
 
-"$FARM" exec --messages 'sort{0..7}' 'announce()'
-"$FARM" exec --messages 'sort{0..7}' 'shuffle()'
+"$FARM" exec 'sort{0..7}' 'announce()'
+"$FARM" exec 'sort{0..7}' 'shuffle()'
 "$FARM" exec 'sort{0..7}' 'sort.Ints(mine)'
 "$FARM" gather --lines 'sort{0..7}' mine >sorted.txt
 seq 10006 | cmp - sorted.txt

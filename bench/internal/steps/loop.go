@@ -25,7 +25,7 @@ type timedLoop struct {
 	Size    int    // the argument of Fill
 	Seconds int    // after this time the loop is stopped
 
-	StoresEachTask bool // as without --store-every
+	StoresEachTask bool // as with --store-every 1ms
 }
 
 // measureLoop returns the mean milliseconds of a round. The time includes the first round, which is stored, and the final store.
@@ -66,10 +66,10 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 	return took.Seconds() * 1000 / float64(rounds), err
 }
 
-// repeat runs the loop. Unless StoresEachTask is set, it stores once a minute.
+// repeat runs the loop. Unless StoresEachTask is set, it stores at the default interval.
 func (l *timedLoop) repeat(ctx context.Context, view *tasks.View, round tasks.Task, o tasks.StepOptions) error {
-	if !l.StoresEachTask {
-		o.StoreEvery = time.Minute
+	if l.StoresEachTask {
+		o.StoreEvery = time.Millisecond
 	}
 	_, err := view.Step(ctx, round, o)
 	return err

@@ -123,7 +123,7 @@ func (s step) runCell(ctx context.Context, view *tasks.View) (err error) {
 		_, err = view.Exec(ctx, s.Go.Step)
 	case s.Driven:
 		for i := 0; i < s.Rounds && err == nil; i++ {
-			_, err = view.WithMessages().Exec(ctx, s.Go.Step)
+			_, err = view.Exec(ctx, s.Go.Step)
 		}
 	default:
 		_, err = view.Step(ctx, tasks.Task{Source: s.Go.Step}, tasks.StepOptions{Rounds: s.Rounds})

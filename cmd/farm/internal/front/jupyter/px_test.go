@@ -29,7 +29,7 @@ func TestLoopOfANotebook(t *testing.T) {
 
 	c.fails("%%px --store-every 1m\nn++", "needs --rounds")
 	const storing = "%%px --rounds 9 --store-every 1h0m0s --id rare"
-	c.fails(storing+"\nn += 1 + 0/(5-farm.Round())", "failed in round 5 of 9; the namespaces show round 1", storing+" --resume {}")
+	c.fails(storing+"\nn += 1 + 0/(5-farm.Round())", "failed in round 5 of 9", storing+" --resume {}")
 	c.run(storing+" --resume {}\nn++\nn", "[lo0] 19", "[lo1] 19", "ended after round 9")
 
 	c.fails("%%px --detach\nn++", "--detach needs --rounds")

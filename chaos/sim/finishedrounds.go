@@ -1,0 +1,73 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file has the promise that only a crash costs rounds. Its check asks neither the scheduler nor the
+// log. It watches the calls on the workers: a round is finished when each member has made its last call
+// of that round, and from then on no worker may begin a part of that round. If no event meets the loop
+// at all, no call runs twice, whatever the calls do. Only a failure ends these promises, see failures.go.
+
+// urgentRounds is the number of rounds that may finish before an urgent task starts: the present one, and
+// one that has begun before the leader has heard of the task.
+const urgentRounds = 2
+
+// finishedRounds follows the loop of stretches.go on all workers.
+type finishedRounds struct {
+	count    int
+	byMember [len(stretchedGroup)]int // complete rounds in the newest variables
+
+	begun     map[string]bool // see execution.callName
+	mayRepeat bool            // see selfCancelRound
+
+	urgentBy int // an urgent task must start before count exceeds it; 0 if none waits
+}
+
+// checkRepetition checks a call that a worker begins.
+func (w *world) checkRepetition(x *execution) {
+	f, round := &w.finishedRounds, x.Place().Round
+	if !w.plan.undisturbed || round == 0 {
+		return
+	}
+	if !f.begun[x.callName()] {
+		f.begun[x.callName()] = true
+		return
+	}
+	w.checkFailedRound(x)
+	if f.mayRepeat {
+		return
+	}
+	isFinished := x.work.op == opTurn && round <= f.count && w.failure.count == 0
+	if isFinished || !slices.ContainsFunc(w.plan.Events, Event.disturbsLoop) {
+		w.fail("finished", "the call %s runs again, although the loop had finished %d rounds, and nothing has crashed; the last loss is %q",
+			x.callName(), f.count, w.checker.state.StepInfo(stretchedID, nil).LastLoss)
+	}
+}
+
+// disturbsLoop reports whether an event of an undisturbed plan may cut off a round that is not finished.
+func (e Event) disturbsLoop() bool { return e.When != "" }
+
+// countFinishedRounds follows a successful call.
+func (w *world) countFinishedRounds(x *execution) {
+	f, place := &w.finishedRounds, x.Place()
+	if place.Position < 0 || x.work.op == opEstate {
+		return
+	}
+	f.byMember[place.Position] = place.Round - 1
+	if deeds := w.plan.deedsIn(place.Round, place.Position, len(place.Group)); strings.HasPrefix(deeds[len(deeds)-1], x.deed()+" ") {
+		f.byMember[place.Position] = place.Round
+	}
+	f.count = max(f.count, slices.Min(f.byMember[:len(place.Group)]))
+	if f.urgentBy > 0 && f.count > f.urgentBy {
+		w.fail("finished", "the loop has finished round %d, although an urgent task has waited since round %d", f.count, f.urgentBy-urgentRounds+1)
+	}
+}
+
+// followUrgentTask follows the submission of a task with a higher priority than the loop's.
+func (f *finishedRounds) followUrgentTask() {
+	if f.urgentBy == 0 {
+		f.urgentBy = f.count + urgentRounds
+	}
+}
