@@ -5479,6 +5479,8 @@ type SetKey struct {
 	// With unit: ignore the fields that the variable's type lacks, and name them in the notice of the task.
 	Lenient       bool   `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
 	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty
+	// The change waits until this Commit with rendezvous has succeeded. The answer is its task, as soon as the farm has that.
+	Rendezvous    string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5604,11 +5606,19 @@ func (x *SetKey) GetDefaultEngine() string {
 	return ""
 }
 
+func (x *SetKey) GetRendezvous() string {
+	if x != nil {
+		return x.Rendezvous
+	}
+	return ""
+}
+
 type DeleteKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Rendezvous    string                 `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"` // as in SetKey
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5660,6 +5670,13 @@ func (x *DeleteKey) GetNamespace() string {
 func (x *DeleteKey) GetKey() string {
 	if x != nil {
 		return x.Key
+	}
+	return ""
+}
+
+func (x *DeleteKey) GetRendezvous() string {
+	if x != nil {
+		return x.Rendezvous
 	}
 	return ""
 }
@@ -5727,7 +5744,9 @@ func (x *ListNamespaces) GetLimit() uint32 {
 type GetNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Items         bool                   `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"` // include the stored items, which a client needs to check a cell
+	Items         bool                   `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`                               // include the stored items, which a client needs to check a cell
+	WholeRound    bool                   `protobuf:"varint,130,opt,name=whole_round,json=wholeRound,proto3" json:"whole_round,omitempty"` // a member of a running loop has its content after a whole round, as for a variable
+	At            uint64                 `protobuf:"varint,131,opt,name=at,proto3" json:"at,omitempty"`                                   // as in ReadVariables, but it applies in any case
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5774,6 +5793,20 @@ func (x *GetNamespace) GetItems() bool {
 		return x.Items
 	}
 	return false
+}
+
+func (x *GetNamespace) GetWholeRound() bool {
+	if x != nil {
+		return x.WholeRound
+	}
+	return false
+}
+
+func (x *GetNamespace) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
 }
 
 type DropNamespace struct {
@@ -11166,8 +11199,11 @@ type MessageList struct {
 	Blocked      uint64            `protobuf:"varint,140,opt,name=blocked,proto3" json:"blocked,omitempty"`                                                                                                        // due messages of the origins that wait in farm.Wait
 	// Messages within the group that have succeeded and created files, by receiver and then in the order in which they ran.
 	// Each has only ID, namespace, state, discarded and the size of its files.
-	WithFiles     []*Task `protobuf:"bytes,141,rep,name=with_files,json=withFiles,proto3" json:"with_files,omitempty"`
-	NextFiles     []byte  `protobuf:"bytes,142,opt,name=next_files,json=nextFiles,proto3" json:"next_files,omitempty"` // empty unless with_files continues
+	WithFiles []*Task `protobuf:"bytes,141,rep,name=with_files,json=withFiles,proto3" json:"with_files,omitempty"`
+	NextFiles []byte  `protobuf:"bytes,142,opt,name=next_files,json=nextFiles,proto3" json:"next_files,omitempty"` // empty unless with_files continues
+	// Those of the loops that run, and let other work wait for the end of a round. Empty below feature level 12.
+	Steerable     []string `protobuf:"bytes,130,rep,name=steerable,proto3" json:"steerable,omitempty"`
+	WholeRounds   []string `protobuf:"bytes,131,rep,name=whole_rounds,json=wholeRounds,proto3" json:"whole_rounds,omitempty"` // those whose readers see the end of a round
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11254,6 +11290,20 @@ func (x *MessageList) GetWithFiles() []*Task {
 func (x *MessageList) GetNextFiles() []byte {
 	if x != nil {
 		return x.NextFiles
+	}
+	return nil
+}
+
+func (x *MessageList) GetSteerable() []string {
+	if x != nil {
+		return x.Steerable
+	}
+	return nil
+}
+
+func (x *MessageList) GetWholeRounds() []string {
+	if x != nil {
+		return x.WholeRounds
 	}
 	return nil
 }
@@ -17984,6 +18034,7 @@ type Commit struct {
 	// task: "running" if it holds them, or "queued" after a while. The client must repeat the call within
 	// 10 seconds, until it commits or cancels the task.
 	Reserve       []string `protobuf:"bytes,3,rep,name=reserve,proto3" json:"reserve,omitempty"`
+	Rendezvous    bool     `protobuf:"varint,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"` // with one name in reserve: the task holds no namespace, and exists only for SetKey.rendezvous
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18037,6 +18088,13 @@ func (x *Commit) GetReserve() []string {
 		return x.Reserve
 	}
 	return nil
+}
+
+func (x *Commit) GetRendezvous() bool {
+	if x != nil {
+		return x.Rendezvous
+	}
+	return false
 }
 
 // ReadVariables reads encoded variables at one log index.
@@ -18124,9 +18182,10 @@ func (x *ReadVariables) GetTask() string {
 type VariableList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Stamps        []*Stamp               `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"`  // one for each key; empty if the caller cannot read the namespace
-	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`  // for the first keys, as many as fit
-	Pinned        bool                   `protobuf:"varint,4,opt,name=pinned,proto3" json:"pinned,omitempty"` // index is pinned
+	Stamps        []*Stamp               `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"`                  // one for each key; empty if the caller cannot read the namespace
+	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`                  // for the first keys, as many as fit
+	Pinned        bool                   `protobuf:"varint,4,opt,name=pinned,proto3" json:"pinned,omitempty"`                 // index is pinned
+	InLoop        bool                   `protobuf:"varint,130,opt,name=in_loop,json=inLoop,proto3" json:"in_loop,omitempty"` // a loop runs in one of the namespaces, so a task there would see a later round
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18185,6 +18244,13 @@ func (x *VariableList) GetValues() []*VariableOrError {
 func (x *VariableList) GetPinned() bool {
 	if x != nil {
 		return x.Pinned
+	}
+	return false
+}
+
+func (x *VariableList) GetInLoop() bool {
+	if x != nil {
+		return x.InLoop
 	}
 	return false
 }
@@ -19971,6 +20037,7 @@ type JournalQuery struct {
 	Files         bool                   `protobuf:"varint,5,opt,name=files,proto3" json:"files,omitempty"`
 	FromBundle    uint64                 `protobuf:"varint,6,opt,name=from_bundle,json=fromBundle,proto3" json:"from_bundle,omitempty"`         // LoopJournal.next_bundle of an earlier answer
 	KnowsGaveWay  bool                   `protobuf:"varint,7,opt,name=knows_gave_way,json=knowsGaveWay,proto3" json:"knows_gave_way,omitempty"` // the client reads LoopJournal.gave_way; otherwise such a query fails
+	KnowsChanges  bool                   `protobuf:"varint,130,opt,name=knows_changes,json=knowsChanges,proto3" json:"knows_changes,omitempty"` // the client knows the entries of the kind "changed"; otherwise the output lacks them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20050,6 +20117,13 @@ func (x *JournalQuery) GetFromBundle() uint64 {
 func (x *JournalQuery) GetKnowsGaveWay() bool {
 	if x != nil {
 		return x.KnowsGaveWay
+	}
+	return false
+}
+
+func (x *JournalQuery) GetKnowsChanges() bool {
+	if x != nil {
+		return x.KnowsChanges
 	}
 	return false
 }
@@ -20201,6 +20275,7 @@ func (x *LoopJournal) GetGaveWay() bool {
 // (the rounds after this one were dropped, and repeat). The kinds of warnings are notice (as in Task),
 // printed (a line of stderr that begins with "warning: "), discarded and discarded-by-message (the text
 // names a file, as in Task), and more (the farm keeps no further warnings of some kind).
+// The output also has the kind changed (the text is as in Step.steering).
 type LoopEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Round         uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
@@ -20396,15 +20471,17 @@ type Step struct {
 	RemovedMessages uint64 `protobuf:"varint,14,opt,name=removed_messages,json=removedMessages,proto3" json:"removed_messages,omitempty"` // it restores their senders
 	KeptMessages    uint64 `protobuf:"varint,15,opt,name=kept_messages,json=keptMessages,proto3" json:"kept_messages,omitempty"`
 	// Of a loop.
-	State     string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
-	Rounds    uint64 `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
-	Done      uint64 `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
-	Stopping  bool   `protobuf:"varint,10,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	Agreed    bool   `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`                         // all namespaces have voted to stop
-	Problem   string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                        // the reason why it does not continue, or empty
-	Work      string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`                              // the beginning of its code, or its method
-	Cutting   bool   `protobuf:"varint,150,opt,name=cutting,proto3" json:"cutting,omitempty"`                      // it gives up its present round
-	RoundTime int64  `protobuf:"varint,151,opt,name=round_time,json=roundTime,proto3" json:"round_time,omitempty"` // duration of its recent rounds; 0 if it is unknown
+	State     string   `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
+	Rounds    uint64   `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	Done      uint64   `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
+	Stopping  bool     `protobuf:"varint,10,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Agreed    bool     `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`                         // all namespaces have voted to stop
+	Problem   string   `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                        // the reason why it does not continue, or empty
+	Work      string   `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`                              // the beginning of its code, or its method
+	Cutting   bool     `protobuf:"varint,150,opt,name=cutting,proto3" json:"cutting,omitempty"`                      // it gives up its present round
+	RoundTime int64    `protobuf:"varint,151,opt,name=round_time,json=roundTime,proto3" json:"round_time,omitempty"` // duration of its recent rounds; 0 if it is unknown
+	Steerable bool     `protobuf:"varint,130,opt,name=steerable,proto3" json:"steerable,omitempty"`                  // it runs, and other work in its group waits for the end of a round
+	Steering  []string `protobuf:"bytes,131,rep,name=steering,proto3" json:"steering,omitempty"`                     // the newest changes by such work, as sentences; not in a LoopList
 	// Of a loop. The field done counts only stored rounds.
 	StoreEvery         int64  `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"`                           // the interval; 0 if each task stores
 	HasDefaultInterval bool   `protobuf:"varint,39,opt,name=has_default_interval,json=hasDefaultInterval,proto3" json:"has_default_interval,omitempty"` // OpenStep.store_every was 0
@@ -20592,6 +20669,20 @@ func (x *Step) GetRoundTime() int64 {
 		return x.RoundTime
 	}
 	return 0
+}
+
+func (x *Step) GetSteerable() bool {
+	if x != nil {
+		return x.Steerable
+	}
+	return false
+}
+
+func (x *Step) GetSteering() []string {
+	if x != nil {
+		return x.Steering
+	}
+	return nil
 }
 
 func (x *Step) GetStoreEvery() int64 {
@@ -21314,7 +21405,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xd6\x02\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xf7\x02\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21328,18 +21419,27 @@ const file_farm_proto_rawDesc = "" +
 	"\aexample\x18\x9a\x01 \x01(\fR\aexample\x12\x13\n" +
 	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\x12\x19\n" +
 	"\alenient\x18\xf4\r \x01(\bR\alenient\x12&\n" +
-	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\"K\n" +
+	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\x12\x1f\n" +
+	"\n" +
+	"rendezvous\x18\x82\x01 \x01(\tR\n" +
+	"rendezvous\"l\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"T\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
+	"\n" +
+	"rendezvous\x18\x82\x01 \x01(\tR\n" +
+	"rendezvous\"T\n" +
 	"\x0eListNamespaces\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"8\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"k\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05items\x18\x02 \x01(\bR\x05items\"U\n" +
+	"\x05items\x18\x02 \x01(\bR\x05items\x12 \n" +
+	"\vwhole_round\x18\x82\x01 \x01(\bR\n" +
+	"wholeRound\x12\x0f\n" +
+	"\x02at\x18\x83\x01 \x01(\x04R\x02at\"U\n" +
 	"\rDropNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
@@ -21868,7 +21968,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rfiles_of_step\x18\x8c\x01 \x01(\tR\vfilesOfStep\x12#\n" +
 	"\rfiles_of_part\x18\x8d\x01 \x01(\tR\vfilesOfPart\x12\x1e\n" +
 	"\n" +
-	"files_from\x18\x8e\x01 \x01(\fR\tfilesFrom\"\xec\x02\n" +
+	"files_from\x18\x8e\x01 \x01(\fR\tfilesFrom\"\xaf\x03\n" +
 	"\vMessageList\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12%\n" +
 	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x15\n" +
@@ -21879,7 +21979,9 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"with_files\x18\x8d\x01 \x03(\v2\r.farm.v1.TaskR\twithFiles\x12\x1e\n" +
 	"\n" +
-	"next_files\x18\x8e\x01 \x01(\fR\tnextFiles\x1a?\n" +
+	"next_files\x18\x8e\x01 \x01(\fR\tnextFiles\x12\x1d\n" +
+	"\tsteerable\x18\x82\x01 \x03(\tR\tsteerable\x12\"\n" +
+	"\fwhole_rounds\x18\x83\x01 \x03(\tR\vwholeRounds\x1a?\n" +
 	"\x11StoredRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"f\n" +
@@ -22514,22 +22616,26 @@ const file_farm_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\x03put\x18\x02 \x03(\v2\r.farm.v1.ItemR\x03put\x12\x16\n" +
 	"\x06delete\x18\x03 \x03(\tR\x06delete\x12\x12\n" +
-	"\x04drop\x18\x04 \x01(\bR\x04drop\"[\n" +
+	"\x04drop\x18\x04 \x01(\bR\x04drop\"|\n" +
 	"\x06Commit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
 	"\x06access\x18\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x12\x18\n" +
-	"\areserve\x18\x03 \x03(\tR\areserve\"\x99\x01\n" +
+	"\areserve\x18\x03 \x03(\tR\areserve\x12\x1f\n" +
+	"\n" +
+	"rendezvous\x18\x82\x01 \x01(\bR\n" +
+	"rendezvous\"\x99\x01\n" +
 	"\rReadVariables\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.farm.v1.GetKeyR\x04keys\x12,\n" +
 	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\x12\x10\n" +
 	"\x03pin\x18\x03 \x01(\bR\x03pin\x12\x0e\n" +
 	"\x02at\x18\x04 \x01(\x04R\x02at\x12\x13\n" +
-	"\x04task\x18\x8a\r \x01(\tR\x04task\"\x96\x01\n" +
+	"\x04task\x18\x8a\r \x01(\tR\x04task\"\xb0\x01\n" +
 	"\fVariableList\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12&\n" +
 	"\x06stamps\x18\x02 \x03(\v2\x0e.farm.v1.StampR\x06stamps\x120\n" +
 	"\x06values\x18\x03 \x03(\v2\x18.farm.v1.VariableOrErrorR\x06values\x12\x16\n" +
-	"\x06pinned\x18\x04 \x01(\bR\x06pinned\"f\n" +
+	"\x06pinned\x18\x04 \x01(\bR\x06pinned\x12\x18\n" +
+	"\ain_loop\x18\x82\x01 \x01(\bR\x06inLoop\"f\n" +
 	"\x0fVariableOrError\x12-\n" +
 	"\bvariable\x18\x01 \x01(\v2\x11.farm.v1.VariableR\bvariable\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"7\n" +
@@ -22671,7 +22777,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aGetStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adetails\x18\x02 \x01(\bR\adetails\x12/\n" +
-	"\ajournal\x182 \x01(\v2\x15.farm.v1.JournalQueryR\ajournal\"\xdd\x01\n" +
+	"\ajournal\x182 \x01(\v2\x15.farm.v1.JournalQueryR\ajournal\"\x83\x02\n" +
 	"\fJournalQuery\x12\x16\n" +
 	"\x06output\x18\x01 \x01(\bR\x06output\x12\x1d\n" +
 	"\n" +
@@ -22681,7 +22787,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x05 \x01(\bR\x05files\x12\x1f\n" +
 	"\vfrom_bundle\x18\x06 \x01(\x04R\n" +
 	"fromBundle\x12$\n" +
-	"\x0eknows_gave_way\x18\a \x01(\bR\fknowsGaveWay\"\xc5\x03\n" +
+	"\x0eknows_gave_way\x18\a \x01(\bR\fknowsGaveWay\x12$\n" +
+	"\rknows_changes\x18\x82\x01 \x01(\bR\fknowsChanges\"\xc5\x03\n" +
 	"\vLoopJournal\x12*\n" +
 	"\x06output\x18\x01 \x03(\v2\x12.farm.v1.LoopEntryR\x06output\x12\x1f\n" +
 	"\vfirst_entry\x18\x02 \x01(\x04R\n" +
@@ -22714,7 +22821,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xdf\f\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\x9b\r\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -22734,7 +22841,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x04work\x18\r \x01(\tR\x04work\x12\x19\n" +
 	"\acutting\x18\x96\x01 \x01(\bR\acutting\x12\x1e\n" +
 	"\n" +
-	"round_time\x18\x97\x01 \x01(\x03R\troundTime\x12\x1f\n" +
+	"round_time\x18\x97\x01 \x01(\x03R\troundTime\x12\x1d\n" +
+	"\tsteerable\x18\x82\x01 \x01(\bR\tsteerable\x12\x1b\n" +
+	"\bsteering\x18\x83\x01 \x03(\tR\bsteering\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
 	"storeEvery\x120\n" +
 	"\x14has_default_interval\x18' \x01(\bR\x12hasDefaultInterval\x12#\n" +

@@ -151,9 +151,10 @@ func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey
 			return err
 		}
 		m.View(func(s *scheduler.State) {
-			if n := s.Namespace(name); n != nil && n.Exists() {
+			content := s.AfterRounds([]string{name}, s.Membership)
+			if n := content.Namespace(name); n != nil && n.Exists() {
 				c = &tasks.Contents{Version: n.Version, Items: map[string][]byte{}}
-				s.Items(name, 0, func(key string, value []byte, _ uint64) { c.Items[key] = value })
+				content.Items(name, 0, func(key string, value []byte, _ uint64) { c.Items[key] = value })
 				remarkOnTimers(ctx, s, name)
 				remarkOnRequests(ctx, s, name)
 				remarkOnLoop(ctx, s, name)
@@ -191,7 +192,7 @@ func remarkOnRequests(ctx context.Context, s *scheduler.State, name string) {
 // remarkOnLoop warns if the backup has met a loop in the middle of a round.
 func remarkOnLoop(ctx context.Context, s *scheduler.State, name string) {
 	_, loops := s.StepsIn(name)
-	if len(loops) == 0 {
+	if len(loops) == 0 || s.Membership(name).WholeRounds {
 		return
 	}
 	storedRounds := map[string]int{}

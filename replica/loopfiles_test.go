@@ -37,7 +37,9 @@ func shootFilm(t *testing.T, n *Node, rounds uint64) {
 	}
 	program := &scheduler.Attachments{Program: []scheduler.Executable{{Arch: "amd64", Content: *upload("program")}}}
 	options := &scheduler.TaskOptions{Work: "program", Needs: has[:2], Attached: program}
-	commit(&scheduler.OpenStep{ID: "film", Group: []string{"reel"}, Rounds: rounds, Task: &scheduler.Submit{Kind: scheduler.Run, Body: body, Options: options}})
+	const eachRound = 1 // nanosecond; this worker keeps no drafts
+	task := &scheduler.Submit{Kind: scheduler.Run, Body: body, Options: options}
+	commit(&scheduler.OpenStep{ID: "film", Group: []string{"reel"}, Rounds: rounds, StoreEvery: eachRound, Task: task})
 	for round := range rounds {
 		c := &scheduler.Complete{Worker: "camera", Incarnation: 1, Status: scheduler.Success}
 		c.Files = upload(strings.Repeat(fmt.Sprint(round), 512<<10))

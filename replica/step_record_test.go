@@ -96,11 +96,12 @@ func testLoop(x teller) {
 			x.must(x.Namespace("loop1").Set(x.ctx, "n", 0))
 		}
 	}
-	x.wantNotice(x.View("loop1"), task, tasks.StepOptions{Rounds: 2, Watch: setBetweenRounds}, "n in loop1 by task")
+	_, err = x.View("loop1").Step(x.ctx, task, tasks.StepOptions{Rounds: 2, Watch: setBetweenRounds})
+	x.must(err)
 	waited, err := x.WaitLoop(x.ctx, "reset", nil)
 	x.must(err)
-	if len(waited.Warnings) != 1 {
-		x.t.Errorf("WaitLoop has the warnings %q", waited.Warnings)
+	if len(waited.Warnings) != 0 || len(waited.Steering) != 1 || !strings.Contains(waited.Steering[0], "a set has changed n in loop1") {
+		x.t.Errorf("WaitLoop has the warnings %q and the steering %q", waited.Warnings, waited.Steering)
 	}
 }
 

@@ -337,6 +337,10 @@ func checkParts(s *State) error {
 		}
 		return true
 	})
+	s.rec.Scan(shownPrefix, "", func(key string, rec []byte) bool {
+		add(shownItem(key, rec).Manifest)
+		return true
+	})
 	for _, t := range s.tasks.byID {
 		if t.Kind == PatchChunks {
 			eachManifest(t.Body, add)

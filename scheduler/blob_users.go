@@ -11,7 +11,7 @@ import (
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{journalFilesPrefix, stagedPrefix, savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{journalFilesPrefix, shownPrefix, stagedPrefix, savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
 // A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
@@ -56,6 +56,8 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 	case "i/":
 		it, _ := readItem(b)
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
+	case shownPrefix:
+		return "the history of namespace " + namespace, []*chunk.Manifest{shownItem(prefix+name, b).Manifest}
 	case stagedPrefix:
 		member, c := decodeStaged(b)
 		for _, it := range c.Put {

@@ -36,6 +36,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := readItem(b)
 		return s.blobs.chunks.checkComplete(it.Manifest)
 	})
+	each(shownPrefix, func(key string, b []byte) error { return s.blobs.chunks.checkComplete(shownItem(key, b).Manifest) })
 	each(stagedPrefix, func(_ string, b []byte) error {
 		_, c := decodeStaged(b)
 		if r := s.blobs.chunks.deltaExists(&c); r.Code != OK {

@@ -45,6 +45,8 @@
 //	steps           the steps and loops, with their stretches and journals
 //	holders         the workers with drafts, and the tasks that are bound to those that drain
 //	footholds       the slots that running loops keep
+//	cutter          the rounds that stopping loops give up
+//	gate            the rules for other work in the groups of running loops
 //	workers         the workers with their tasks
 //	health          the failures of each work on each worker
 //	queues          the settings and limits of queues

@@ -25,8 +25,24 @@ var openLevel = levelChange{
 		transcript: "stops",
 		needs:      "loop, stop a loop, lose a worker",
 		occurs:     stopsWithoutWorker,
+	}, {
+		reason:     "a loop books no more than its share while other work waits",
+		transcript: "footholds",
+		needs:      "loop, run rounds, submit, resources, map",
+		occurs:     waitsBesideALoop,
 	}},
-	avoided: []string{defaultInterval, "store now and then", "model loop"},
+	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds"},
+}
+
+// waitsBesideALoop reports whether other work waits for a worker while a loop keeps slots.
+func waitsBesideALoop(h *history, _ *event) bool {
+	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
+		waits := func(t *TaskRecord) bool {
+			isFirst := t.Namespace == "" || h.s.Head(t.Namespace) == t
+			return isFirst && t.State == Queued && StepOf(t) != x.ID && h.s.Waiting(t)
+		}
+		return KeptSlots(h.s, x.ID) > 0 && slices.ContainsFunc(h.live(), waits)
+	})
 }
 
 // opensLoopWithStretches reports whether an event is the command of a loop that has not asked for ordinary rounds.

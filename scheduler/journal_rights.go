@@ -19,7 +19,7 @@ import (
 // hidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can be
 // nil. The messages of a loop can leave its group.
 func (t *Token) hidesEntry(e JournalEntry) bool {
-	isNote := e.Kind == entryDropped || e.Kind == entryMoreWarnings
+	isNote := e.Kind == entryDropped || e.Kind == entryMoreWarnings || e.Kind == EntryChanged
 	return t.hasPatterns() && !isNote && !t.Sees(e.Scope)
 }
 

@@ -458,6 +458,9 @@ const (
 	countedWaves = 12
 	// CutRounds is the level from which a stopping loop gives up a round that cannot end. See steps_stop.go.
 	CutRounds = 12
+	// steeredLoops is the level from which other work sees and changes the group of a running loop only
+	// between two rounds. See steps_steer.go.
+	steeredLoops = 12
 )
 
 // RaiseLevel raises the feature level.

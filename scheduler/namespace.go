@@ -285,13 +285,10 @@ func (n *NamespaceRecord) countItem(it *Item, sign int64) {
 	}
 }
 
-// plan returns the change that a task of the kind Patch, PatchChunks, Restore or Fork asks for.
+// plan returns the change that a task of the kind Patch, PatchChunks or Restore asks for.
 func (d *namespaceStore) plan(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
-	switch t.Kind {
-	case Restore:
+	if t.Kind == Restore {
 		return d.planRestore(n, t, level)
-	case Fork:
-		return d.planFork(n, t)
 	}
 	return d.planPatch(n, t, level)
 }

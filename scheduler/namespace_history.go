@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -266,12 +267,13 @@ func (d *namespaceStore) difference(n *NamespaceRecord, want map[string]Item) (c
 	return c
 }
 
-// planFork returns the change that copies the current items of another namespace to a namespace that
+// planFork returns the change that copies another namespace, as its readers see it, to a namespace that
 // does not exist yet.
-func (d *namespaceStore) planFork(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
+func (d *namespaceStore) planFork(n *NamespaceRecord, t *TaskRecord, gate *groupGate) (Delta, Result) {
 	r := wire.NewReader(t.Body)
 	name := r.String()
-	from := d.byName[name]
+	source := cmp.Or(d.shown([]string{name}, gate.exposes), d)
+	from := source.byName[name]
 	switch {
 	case r.Done() != nil || !ValidName(name):
 		return Delta{}, refuse(Invalid, "this is no namespace to fork")
@@ -283,7 +285,7 @@ func (d *namespaceStore) planFork(n *NamespaceRecord, t *TaskRecord) (Delta, Res
 		return Delta{}, refuse(Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, MaxForkBytes)
 	}
 	c := Delta{Put: make([]Item, 0, from.Items)}
-	d.eachItem(name, 0, func(it Item, _ uint64) { c.Put = append(c.Put, it) })
+	source.eachItem(name, 0, func(it Item, _ uint64) { c.Put = append(c.Put, it) })
 	if c.Empty() {
 		return Delta{}, refuse(Conflict, "namespace %s is empty", name)
 	}

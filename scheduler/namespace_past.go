@@ -7,7 +7,7 @@ import (
 
 // IsNamespaceRecord reports whether LoadNamespaces and its state can read the record with this key.
 func IsNamespaceRecord(key string) bool {
-	if strings.HasPrefix(key, chunkFilePrefix) {
+	if strings.HasPrefix(key, chunkFilePrefix) || strings.HasPrefix(key, shownPrefix) {
 		return true
 	}
 	return len(key) > 2 && key[1] == '/' && strings.IndexByte("nip", key[0]) >= 0

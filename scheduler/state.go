@@ -123,6 +123,7 @@ type State struct {
 	footholds   footholds
 	cutter      roundCutter
 	latecomers  latecomers
+	gate        groupGate
 	workers     workerList
 	health      workerHealth
 	queues      queueList
@@ -319,6 +320,8 @@ func emptyState(rec Records) *State {
 		descendants: s.live.descendants, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps = &s.steps
+	s.steps.steered = map[string]*stepRecord{}
+	s.gate = groupGate{steps: &s.steps, namespaces: &s.namespaces, latecomers: &s.latecomers, blocked: &s.blocked, live: &s.live}
 	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks, full: &s.full}
 	s.footholds = footholds{draftHolders: &s.holders, placement: p, tokens: &s.access.tokens, health: &s.health,
 		deployments: &s.deployments, counters: &s.counters}

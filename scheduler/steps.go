@@ -26,6 +26,7 @@ import (
 //	steps_loop.go    rounds
 //	steps_stretch.go rounds whose variables are stored together
 //	steps_foothold.go the slots that a running loop keeps
+//	steps_steer.go   other work in the group of a running loop
 //	steps_resume.go  failed tasks run again with other code
 //	steps_end.go     ChangeStep stops, undoes or removes a step
 //	steps_stop.go    a stopping loop gives up a round that cannot end
@@ -78,6 +79,7 @@ type stepRecord struct {
 	foothold foothold
 	exit     exitPlan
 	cut      cut
+	steering steering
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
@@ -238,6 +240,7 @@ func (s *State) advanceStep(x *stepRecord) {
 		s.admitBehindParts(x)
 	}
 	x.gates, x.stalled = nil, nil
+	s.gate.review(x, s.mayDo(stepping), s.moment())
 	s.footholds.releaseIfHalted(x, s.moment())
 	switch {
 	case s.steps.open[x.id] != x: // it was removed
@@ -277,7 +280,7 @@ func (x *stepRecord) nextTimeout(now int64) int64 {
 	case x.refusal != "" && !x.refused:
 		return now + second
 	}
-	return 0
+	return x.nextReview(now)
 }
 
 // releaseCode releases the program and the files of a step that needs them no more.

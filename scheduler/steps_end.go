@@ -138,6 +138,9 @@ func (x *stepRecord) otherEndAllowed(c *ChangeStep, level uint64) Result {
 // hasAside means that a message to it waits for a loop, and could run between the undo and the restore.
 func (s *State) undoAllowed(x *stepRecord, position int, hasAside bool) Result {
 	n, flags := s.namespaces.get(x.group[position]), x.members[position]
+	if loop := s.steps.steered[x.group[position]]; loop != x && loop.isSteerable() {
+		return RefuseReplacement(loop.id, x.group[position])
+	}
 	if flags&memberRemoved != 0 {
 		return refuse(Conflict, "the step has removed it with its history, so only a backup has its earlier content")
 	}

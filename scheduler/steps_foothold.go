@@ -295,7 +295,7 @@ func (f *footholds) guide(t *TaskRecord, n *NamespaceRecord, prefer *placement.P
 	if f.counters.Level < keptSeats || len(f.steps.loops) == 0 {
 		return
 	}
-	prefer.Loop = lenderOf(t, n)
+	prefer.Loop = f.steps.lenderOf(t, n)
 	if x := f.steps.stretchOf(t); x != nil {
 		prefer.Bound = f.steps.hasDraft(t) || x.beginsDraftOnHolder(t, prefer)
 		prefer.Instant = x.isStoreTask(t) || x.opensSprint(t) || x.reportsSprint(t)

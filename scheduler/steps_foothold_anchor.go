@@ -186,23 +186,28 @@ func (f *footholds) skipCrowd(t *TaskRecord) {
 }
 
 // lenderOf returns the loop whose kept slots a task can use. A loop lends them to a task that is ahead of it
-// in a line. n is the task's namespace, or nil.
-func lenderOf(t *TaskRecord, n *NamespaceRecord) placement.Loop {
+// in a line, and to the work for which it pauses. n is the task's namespace, or nil.
+func (l *stepStore) lenderOf(t *TaskRecord, n *NamespaceRecord) placement.Loop {
+	if x := l.loopAround(t); x != nil && x.isPausing() {
+		return x.asTenant()
+	}
 	if t.tenant() != 0 || n == nil || len(n.tasks) == 0 {
 		return t.tenant()
 	}
 	return n.tasks[len(n.tasks)-1].tenant()
 }
 
-// dividesSlots reports whether the release of a worker follows the result of Allowance, if the farm's level does.
+// dividesSlots reports whether the release of a worker follows Draft.GuestSlots, if the farm's level does.
 func (w *Worker) dividesSlots() bool {
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(firmAnchors))
 }
 
-// Allowance returns the limits with which an assigned task outside a stretch shares the worker with loops. If
-// guestSlots is not 0, the task starts only while fewer tasks outside loops run. It also leaves some slots to
-// stretches. n is the task's namespace, or nil.
-func (w *Worker) Allowance(t *TaskRecord, n *NamespaceRecord) (guestSlots, stretchSlots int) {
-	a := w.place.AllowanceFor(&t.placing, t.Priority, lenderOf(t, n))
+// allowance returns Draft.GuestSlots and Draft.StretchSlots.
+func (d *draftHolders) allowance(t *TaskRecord) (guestSlots, stretchSlots int) {
+	w := d.workers.get(t.Worker)
+	if w == nil || len(d.steps.loops) == 0 || d.steps.stretchOf(t) != nil {
+		return 0, 0
+	}
+	a := w.place.AllowanceFor(&t.placing, t.Priority, d.steps.lenderOf(t, d.namespaces.get(t.Home())))
 	return a.GuestSlots, a.Anchors
 }

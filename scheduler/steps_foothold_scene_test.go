@@ -163,8 +163,8 @@ func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
 		isFirst := t.Home() == "" || f.state.Head(t.Home()) == t
 		if isFirst && f.arrived[refOf(t)] == 0 {
 			f.arrived[refOf(t)] = f.now
-			guestSlots, stretchSlots := w.Allowance(t, f.state.Namespace(t.Home()))
-			f.allowances[refOf(t)] = allowance{guestSlots, stretchSlots}
+			d := f.state.DraftOf(t)
+			f.allowances[refOf(t)] = allowance{d.GuestSlots, d.StretchSlots}
 		}
 		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.requirement().Amounts, task: t}
 		switch {

@@ -451,9 +451,10 @@ func TestLoopKeepsNoMoreThanItsQueueAllows(t *testing.T) {
 	f.wantRunning("map", 2)
 }
 
-// The parts are so short that the next one waits on the worker, behind the long task.
+// The parts are so short that the next one waits on the worker, behind the long task. A loop that is steered
+// would pause for that task instead.
 func TestTaskInAdvanceDoesNotCountAsRunning(t *testing.T) {
-	f := newSharedFarm(t, firmAnchors, 2)
+	f := newSharedFarm(t, steeredLoops-1, 2)
 	f.openLoop("l", simulation{members: 2}, 0)
 	f.takes["l"] = millisecond
 	f.run(second / 2)

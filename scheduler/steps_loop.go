@@ -65,6 +65,11 @@ func (s *State) advanceLoop(x *stepRecord) {
 		if x.hasSucceeded() || x.stopsAfterRound() || x.hasFailed() {
 			return
 		}
+		continues, abandoned := s.gate.betweenRounds(x, s.Order, len(s.pending.ended.list) > 0, s.moment())
+		s.cancelled = append(s.cancelled, abandoned...)
+		if !continues {
+			return
+		}
 		seats := s.footholds.prepareStretch(x, s.moment())
 		s.beginStretch(x)
 		s.footholds.layOut(seats, s.moment())

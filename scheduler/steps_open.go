@@ -227,7 +227,7 @@ func takenByLoop(id string) Result {
 func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	task := c.Task.asStepTask()
 	isSame := bytes.Equal(x.task.Body, task.Body) && s.deployments.sameKindAndFiles(task, x.task.Options)
-	isStill := x.needsRepair() || x.round == x.done
+	isStill := x.needsRepair() || (x.round == x.done && !x.isPausing())
 	switch {
 	case !slices.Equal(c.Group, x.group):
 		return refuse(Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", x.id)

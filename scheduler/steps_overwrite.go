@@ -21,6 +21,8 @@ import (
 //	given all of them their content before round 1     is refused, if a setup has run again (steps_setups.go)
 //	put back the values that the loop had left         continues
 //
+// From the level steeredLoops on, the mark of a running loop follows only a repeated setup.
+//
 // A loop that still runs builds on a reset value at once. So the reset counts until other work
 // changes the variable again, or until a command has continued the loop in spite of the warning.
 
@@ -63,7 +65,7 @@ func (c *Delta) outcomeOf(key string) (it *Item, changes bool) {
 
 // followLoops updates the marks of a namespace before a task changes it.
 func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
-	if s.Level < restartedScripts || !s.steps.hasLoops() {
+	if s.Level < restartedScripts || !s.steps.hasLoops() || c.Empty() {
 		return
 	}
 	marks, hasChanged := s.steps.marksIn(n.Name), false
@@ -83,6 +85,9 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 		if k := t.link(); k != nil && k.serial == m.serial {
 			continue
 		}
+		if x := s.steps.steered[n.Name]; x.isSteerable() && x.serial == m.serial && m.isSteeredBy(t, c) {
+			continue
+		}
 		hasChanged = s.namespaces.markOtherWork(m, n, t, c, s.Order) || hasChanged
 		if s.Level >= recordedSetups {
 			hasChanged = s.namespaces.markOtherVariables(m, n, t, c) || hasChanged
@@ -93,21 +98,29 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	}
 }
 
-// followLoopsOnRemoval is followLoops for a task that is about to remove a namespace.
-func (s *State) followLoopsOnRemoval(n *NamespaceRecord, t *TaskRecord) {
-	if s.Level < restartedScripts || !s.steps.hasLoops() {
-		return
+// isSteeredBy reports whether a change in a running loop is meant for its later rounds. The journal has such
+// a change, and the mark does not. Only the setup of a script that starts again is no steering.
+func (m *loopMark) isSteeredBy(t *TaskRecord, c *Delta) bool {
+	repeatsSetup := func(v markedVariable) bool {
+		it, changes := c.outcomeOf(v.key)
+		return changes && (!m.knowsSetups || m.repeatsSetup(t, &v, sumOf(it)))
 	}
-	var removal Delta
-	for _, m := range s.steps.marksIn(n.Name) {
+	return !slices.ContainsFunc(m.variables, repeatsSetup)
+}
+
+// removalOfMarked returns the delta for followLoops before a task removes a namespace.
+func (l *stepStore) removalOfMarked(name string) *Delta {
+	removal := &Delta{}
+	if !l.hasLoops() {
+		return removal
+	}
+	for _, m := range l.marksIn(name) {
 		for _, v := range m.variables {
 			removal.Delete = append(removal.Delete, v.key)
 		}
 	}
 	removal.Sort()
-	if !removal.Empty() {
-		s.followLoops(n, t, &removal)
-	}
+	return removal
 }
 
 // markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has changed.

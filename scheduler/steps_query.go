@@ -25,6 +25,7 @@ type StepInfo struct {
 	Failures         uint64 // failed and cancelled tasks
 	Refusal          string // the reason why its next part cannot be created, or empty
 	Blocked          string // the reason why its round cannot end although nothing has failed, or empty
+	Steerable        bool   // it runs, and other work in its group waits for the end of a round
 	StretchInfo
 }
 
@@ -64,7 +65,7 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 		Cells: x.parts, Messages: x.live - x.parts, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
 		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.steps.describeWaveBlock(x, s.blocked.byNamespace), s.describeStandstill(x)),
-		Cutting: x.cut.isOrdered(), RoundTime: x.stretch.pace.round, StretchInfo: x.describeStretches()}
+		Steerable: x.isSteerable(), Cutting: x.cut.isOrdered(), RoundTime: x.stretch.pace.round, StretchInfo: x.describeStretches()}
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
@@ -138,7 +139,7 @@ func (s *State) Loops(token *Token) (list []*StepInfo) {
 // with this namespace that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
 	for _, x := range s.steps.loops {
-		isUnfinished := x.round > x.done || x.failed > 0 // a failure in a stretch has dropped its round
+		isUnfinished := x.round > x.done || x.isPausing() || x.failed > 0 // a failure in a stretch has dropped its round
 		if _, inGroup := x.positions[namespace]; inGroup && isUnfinished && !x.undone {
 			loops = append(loops, x.id)
 		}

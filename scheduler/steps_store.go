@@ -48,6 +48,7 @@ type stepStore struct {
 	open    map[string]*stepRecord
 	loops   []*stepRecord          // the open loops by their serial
 	members map[string]*stepRecord // the loops with an open stretch, by the namespaces of their groups
+	steered map[string]*stepRecord // likewise the loops that order other work, see steps_steer.go
 	partsIn map[string]int         // live parts of plain steps by their namespace
 	byWake  heap.Heap[wakingStep]
 	closed  [stepClasses]closedSteps
@@ -105,6 +106,9 @@ func (l *stepStore) add(x *stepRecord) {
 	l.setWake(x, x.wake)
 	if x.stretch.isOpen() {
 		l.addMembers(x)
+	}
+	if x.steering.phase != unsteered {
+		l.addSteered(x)
 	}
 	if x.isLoop() {
 		at, _ := slices.BinarySearchFunc(l.loops, x, compareSerials)
@@ -382,6 +386,7 @@ const (
 	tagWithheld    = 41
 	tagCatchUp     = 42
 	tagExit        = 50
+	tagSteering    = 55
 	tagCut         = 65
 )
 
@@ -424,6 +429,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.exit != (exitPlan{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagExit), x.exit.append(nil))
 	}
+	if x.steering.phase != unsteered {
+		b = wire.AppendBytes(wire.AppendUint(b, tagSteering), x.steering.append(nil))
+	}
 	if x.cut.isOrdered() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCut), x.cut.append(nil))
 	}
@@ -459,6 +467,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.exit = readExitPlan(value)
 	case tagCut:
 		x.cut = readCut(value)
+	case tagSteering:
+		x.steering = readSteering(value)
 	default:
 		return wire.ErrCorrupt
 	}

@@ -40,9 +40,11 @@ func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
 		s.beginInRound(1)
 		s.runIn("c0", "c1", "c2", "c0")
 		s.call("slow", "c0")
-		s.runIn("c1", "c2") // round 1 ends while that task runs
-		s.runIn("c1")
-		s.wantLog("c1", logAfter(1)+" 2") // so round 2 is an ordinary one
+		s.runIn("c1", "c2")               // round 1 ends while that task runs
+		if s.state.Level < steeredLoops { // later levels pause for it
+			s.runIn("c1")
+			s.wantLog("c1", logAfter(1)+" 2") // so round 2 is an ordinary one
+		}
 		s.runToEnd()
 		s.wantLog("c0", strings.Replace(logAfter(9), "m1", "m1 slow", 1))
 		s.wantLosses(0, "")

@@ -130,6 +130,11 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 		s.do(&SetMemory{})
 		s.nextEntry()
 		s.call("other", "c1")
+		if s.state.Level >= steeredLoops { // the task waits for the end of round 2
+			s.runToEnd()
+			s.wantLog("c1", strings.Replace(logAfter(9), "m2", "m2 other", 1))
+			return
+		}
 		s.runIn("c1", "c1") // the part of round 2, and that task
 		s.wantLog("c1", logAfter(1)+" 2 other")
 	})

@@ -41,7 +41,7 @@ func (h *stretches) read(r *wire.Reader) {
 	}
 }
 
-// Draft tells a worker on which variables a task of a loop runs.
+// Draft tells a worker on which variables a task of a loop runs, or how another task shares it with loops.
 type Draft struct {
 	Stretch   uint64  // 0 if the task starts from the committed items, and reports its changes
 	Count     uint64  // tasks of the stretch that run in the namespace before this one
@@ -54,10 +54,15 @@ type Draft struct {
 	OpensSprint, ReportsSprint uint64
 	LastWave                   uint64 // of the reported sprint
 	Unheard                    bool   // the task's worker is in SprintEnd.Unheard
+
+	// If GuestSlots is not 0, a task outside a stretch starts only while fewer tasks outside loops run. It also
+	// leaves StretchSlots to stretches.
+	GuestSlots, StretchSlots int
 }
 
 // DraftOf returns the draft of a running task. It is zero for most tasks.
 func (s *State) DraftOf(t *TaskRecord) (d Draft) {
+	d.GuestSlots, d.StretchSlots = s.holders.allowance(t)
 	x := s.steps.of(t)
 	if x == nil || !x.has(t.Namespace) {
 		return d

@@ -206,15 +206,20 @@ func TestFullMemoryLetsADraftKeepItsMessages(t *testing.T) {
 	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.do(&SetMemory{Bytes: 1 << 40, Node: "n"})
+		s.do(s.reportWithMessages(50)) // a large backlog
 		s.do(&SetMemory{Bytes: s.state.memoryOfWork() * 3 / 5, Node: "n"})
 		if !s.state.reserveIsUsed() {
 			t.Fatal("the memory is not full")
 		}
-		s.do(s.reportWithMessages(100))
+		c := s.reportIn("c1")
+		for i := range 10 {
+			c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint("l/n", i), Namespace: "c2", Kind: Run})
+		}
+		s.do(c)
 		s.do(&SetMemory{})
 		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
 		s.wantLosses(0, "")
-		s.wantLog("c0", logAfter(4)+" 5")
+		s.wantLog("c1", logAfter(4)+" 5")
 	})
 }
 

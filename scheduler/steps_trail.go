@@ -348,7 +348,10 @@ func (d *namespaceStore) refuseLossOfWork(n *NamespaceRecord, x *stepRecord, lev
 // planChange is namespaceStore.plan, also for a task that undoes a step.
 func (s *State) planChange(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 	d, id := &s.namespaces, t.undoneStep(s.Level)
-	if id == "" {
+	switch {
+	case t.Kind == Fork:
+		return d.planFork(n, t, &s.gate)
+	case id == "":
 		return d.plan(n, t, s.Level)
 	}
 	x := s.steps.find(id)
@@ -366,15 +369,15 @@ func (s *State) planChange(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 }
 
 // finishUndo takes a step off the trail if the task has just undone it.
-func (s *State) finishUndo(n *NamespaceRecord, t *TaskRecord) {
-	id := t.undoneStep(s.Level)
+func (d *namespaceStore) finishUndo(n *NamespaceRecord, t *TaskRecord, steps *stepStore, at moment) {
+	id := t.undoneStep(at.level)
 	if id == "" {
 		return
 	}
-	l, x := s.namespaces.trailOf(n), s.steps.find(id)
-	s.namespaces.cutTrail(l, l.entryToUndo(x), len(l.steps))
-	s.namespaces.putTrail(n, l)
-	s.steps.reopen(x, s.Clock)
+	l, x := d.trailOf(n), steps.find(id)
+	d.cutTrail(l, l.entryToUndo(x), len(l.steps))
+	d.putTrail(n, l)
+	steps.reopen(x, at.now)
 	x.sealed = false
 	x.members[x.positions[n.Name]] &^= memberChanged
 }

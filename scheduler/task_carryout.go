@@ -24,7 +24,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		if r.Code == OK {
 			s.remarkOnRequests(t)
 			s.change(n, t, &c)
-			s.finishUndo(n, t)
+			s.namespaces.finishUndo(n, t, &s.steps, s.moment())
 			s.remarkOnContent(t)
 		}
 	}
@@ -44,6 +44,7 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	}
 	s.followLoops(n, t, c) // first, because followChange marks the namespace as changed by the step
 	s.followChange(n, t, c)
+	s.gate.followChange(n, t, c, s.moment())
 	s.namespaces.apply(n, t.ID, c, s.Clock)
 	s.blocked.markChanged(n.Name)
 }
@@ -52,7 +53,8 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 // removed when its last task ends.
 func (s *State) clearNamespace(n *NamespaceRecord, by *TaskRecord) {
 	if n.Exists() {
-		s.followLoopsOnRemoval(n, by)
+		s.followLoops(n, by, s.steps.removalOfMarked(n.Name))
+		s.gate.followRemoval(n, by, s.moment())
 		sequelList{s.rec}.noteRemoval(n.Name, s.moment())
 		s.blocked.markChanged(n.Name)
 	}

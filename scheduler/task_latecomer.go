@@ -22,6 +22,8 @@ import (
 // A part takes the place of the first message that waits for it. So it is ahead of all latecomers of
 // that message, and no cycle can form.
 //
+// Other work in the group of a running loop waits here too, see steps_steer.go.
+//
 // A loop can withhold a message for hours, and after a failure until its repair, which may need the
 // receiver. So the later messages on that route wait aside, where they delay no other task.
 
@@ -162,11 +164,11 @@ func (f *latecomers) leaveRoute(t *TaskRecord) {
 	}
 }
 
-// mustFollow reports whether a task with the given place would pass a message, a latecomer or a store.
+// mustFollow reports whether a task with the given place would pass a message, a latecomer, a round or a store.
 func (s *State) mustFollow(t *TaskRecord, place uint64) bool {
 	f := &s.latecomers
 	switch {
-	case s.steps.stretchBefore(t) != nil:
+	case s.steps.stretchBefore(t) != nil, s.steps.roundBefore(t) != nil:
 		return true
 	case s.Level < orderedMessages, f.isIdle(), s.steps.stretchOf(t) != nil:
 		return false
@@ -175,10 +177,21 @@ func (s *State) mustFollow(t *TaskRecord, place uint64) bool {
 		return true
 	}
 	return slices.ContainsFunc(t.orderedLines(), func(name string) bool {
-		list := f.byLine[name]
-		isBehindLatecomer := len(list) > 0 && list[0].sending().place < place
-		return isBehindLatecomer || s.hasDueMessage(name, place)
+		return f.hasEarlierIn(name, t, place, &s.steps) || s.hasDueMessage(name, place)
 	})
+}
+
+// hasEarlierIn reports whether a task with the given place must follow a latecomer for a line.
+func (f *latecomers) hasEarlierIn(name string, t *TaskRecord, place uint64, steps *stepStore) bool {
+	for _, earlier := range f.byLine[name] {
+		if earlier.sending().place >= place {
+			break
+		}
+		if !steps.mayPass(t, earlier) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasDueMessage reports whether a plain step withholds a due message to a namespace before a place.
@@ -270,6 +283,9 @@ func (s *State) mayReleaseLatecomer() bool { return s.mayDo(stepping) && !s.paus
 func (f *latecomers) describeLatecomer(t *TaskRecord, steps *stepStore) string {
 	if x := steps.stretchBefore(t); x != nil {
 		return "loop " + x.id + ", which stores its variables after the present round"
+	}
+	if x := steps.roundBefore(t); x != nil {
+		return "the end of the present round of loop " + x.id
 	}
 	for _, l := range []routeList{f.ofSteps, f.ofLoops} {
 		if l.hasEarlier(t) {

@@ -342,6 +342,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	t.recallCauses() // the clients that wait for the task read it without the lock
 	s.markReplied(t)
 	s.retention.ties().markEnded(t)
+	s.steps.followEnd(t, s.Clock)
 	s.leaveStep(t)
 	s.memory.count(t)
 	switch st {

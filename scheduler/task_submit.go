@@ -33,6 +33,9 @@ func (s *State) submit(c *Submit, by string) Result {
 	if r := firstRefusal(s.steps.partAllowed(c), s.deployments.ownCodeAllowed(c)); r.Code != OK {
 		return r
 	}
+	if r := s.steps.replacementAllowed(c); r.Code != OK {
+		return r
+	}
 	c = s.withProgram(c, nil)
 	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
 		c = c.withWholeFingerprint(s.jobs.open[c.Job], by, s.Level)

@@ -124,5 +124,6 @@ func (s *State) wakeIf(name string, selects func(*TaskRecord) bool) {
 		t.sharing().RerunBy = name
 		s.touch(t)
 		s.enqueue(t)
+		s.steps.followWake(t, s.Clock)
 	}
 }

@@ -102,9 +102,10 @@ func selectImportChunks(keys []string, sizes []int) []bool {
 }
 
 // storedItems reads the items of the namespace in their stored form, with the manifests of large
-// ones.
-func (n *Namespace) storedItems(ctx context.Context) (*api.Namespace, error) {
-	r, err := n.read(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: n.name, Items: true}}})
+// ones. Without wholeRound, it reads the content that the next task will find.
+func (n *Namespace) storedItems(ctx context.Context, wholeRound bool) (*api.Namespace, error) {
+	q := &api.GetNamespace{Name: n.name, Items: true, WholeRound: wholeRound, At: n.frozenAt}
+	r, err := n.read(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: q}})
 	if err != nil {
 		return nil, fmt.Errorf("namespace %s: %w", n.name, err)
 	}
@@ -114,7 +115,7 @@ func (n *Namespace) storedItems(ctx context.Context) (*api.Namespace, error) {
 // readContents reads the items of the namespace and fetches the large ones whose keys are wanted.
 func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bool) (*Contents, error) {
 	for try := 1; ; try++ {
-		ns, err := n.storedItems(ctx)
+		ns, err := n.storedItems(ctx, true)
 		if err != nil {
 			return nil, err
 		}

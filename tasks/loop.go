@@ -33,6 +33,10 @@ type Loop struct {
 	// Warnings name the variables in its namespaces that other work has changed since the loop began. For rounds at feature level 10,
 	// they name only the variables that the loop has changed too, and for earlier ones the namespaces that were set, restored or removed.
 	Warnings []string
+	// Steerable means that the loop runs, and that other work in its namespaces waits for the end of a round. Steering
+	// has a sentence for each of the last 8 changes by such work, with the variables and the round.
+	Steerable bool
+	Steering  []string
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks.
 	RoundWarnings []string
 	// Value is the newest value of the first namespace's part, or empty. It is JSON, unless it is cut

@@ -126,6 +126,8 @@ func newLoopText(e *api.LoopEntry, omitsDropped bool) LoopText {
 	switch e.Kind {
 	case "cut":
 		t.Note, t.Text = true, placeInLoop(e)+": a part of the output is missing, because the task printed more than farm keeps"
+	case "changed":
+		t.Note = true
 	case "dropped":
 		t.Note, t.Text = true, fmt.Sprintf("the rounds after round %d were dropped, so their output above does not count, and they run again", e.Round)
 		if omitsDropped {
@@ -160,6 +162,7 @@ func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue,
 
 // readJournal returns a loop without details, but with the lists of a query.
 func (c *Client) readJournal(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
+	q.KnowsChanges = true
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}}, false)
 	if err == nil && r.GetStep().GetRounds() == 0 {
 		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)
@@ -180,6 +183,7 @@ func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 // readJournalFields fills the fields that come from the loop's journal.
 func (l *Loop) readJournalFields(x *api.Step) {
 	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
+	l.Steerable, l.Steering = x.Steerable, x.Steering
 	l.KeepFiles, l.FileBytes, l.OutputBytes = x.KeepsFiles, int64(x.FileBytes), int64(x.OutputBytes)
 	l.FilesLostRound = int(max(x.FilesLostRound, x.FilesGaveWayRound))
 	for _, e := range x.Warnings {

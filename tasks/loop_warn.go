@@ -13,11 +13,11 @@ import (
 	"farm/internal/work/rerun"
 )
 
-// warnOfUnfinishedLoop warns the reader of a view in which a loop is in the middle of a round. The
+// warnOfUnfinishedLoop warns the reader of a view that shows the middle of a round. The
 // warning is only advice, so the read itself reports a farm that does not answer.
 func (v *View) warnOfUnfinishedLoop(ctx context.Context) {
-	if m, _ := v.Messages(ctx); len(m.Loops) > 0 {
-		tellOrWarn(ctx, "%s", remark.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
+	if m, _ := v.Messages(ctx); len(m.HalfRounds) > 0 {
+		tellOrWarn(ctx, "%s", remark.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""))
 	}
 }
 

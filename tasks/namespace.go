@@ -33,6 +33,9 @@ type Namespace struct {
 	stale    bool
 	id       string    // see WithID
 	snapshot *snapshot // if set, it has the variables to read
+
+	guest    *rendezvousGuest // see View.Together
+	frozenAt uint64           // see View.Frozen
 }
 
 // Namespace returns the namespace with the given name.
@@ -184,7 +187,7 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
 // before. Its timers without a name stay, and can create it again; Drop logs a warning that names them. So do Restore
-// and Fork, which neither change nor copy timers.
+// and Fork, which neither change nor copy timers. The error is ErrConflict if a loop runs in the namespace.
 func (n *Namespace) Drop(ctx context.Context) error {
 	return n.drop(ctx, false)
 }
@@ -229,14 +232,14 @@ func (n *Namespace) History(ctx context.Context) ([]NamespaceVersion, error) {
 
 // Restore sets the content of the namespace to an earlier version. It waits for its turn among the
 // tasks of the namespace, and creates a new version, so it can be undone in the same way. Errors
-// include ErrNotFound if farm does not have the version.
+// include ErrNotFound if farm does not have the version, and ErrConflict if a loop runs in the namespace.
 func (n *Namespace) Restore(ctx context.Context, version uint64) error {
 	return n.write(ctx, "restore", &api.Call{Op: &api.Call_Restore{Restore: &api.RestoreNamespace{Id: NewID(), Namespace: n.name, Version: version}}})
 }
 
 // Fork copies the committed content of the namespace to a new namespace with the name to. Queued
-// and running tasks have no effect on the copy, so it logs a warning if a loop is in the middle of a round. Errors include ErrConflict if the new name exists,
-// ErrNotFound and ErrLimit.
+// and running tasks have no effect on the copy, and a member of a running loop is copied after a whole round. Fork logs a warning
+// if a loop has failed there. Errors include ErrConflict if the new name exists, ErrNotFound and ErrLimit.
 func (n *Namespace) Fork(ctx context.Context, to string) error {
 	if err := n.check(); err != nil {
 		return err
@@ -255,7 +258,8 @@ type Contents struct {
 
 // Export returns the whole content of the namespace. Errors include ErrLimit if the small values
 // are too many for one answer, and ErrConflict if the namespace kept changing.
-// The content has no timers, so Export logs a warning that names them. It also warns of a loop in the middle of a round.
+// The content has no timers, so Export logs a warning that names them. A member of a running loop has its content after a
+// whole round, and Export warns if a loop has failed there.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
 	n.warnOfUnfinishedLoop(ctx)
 	c, err := n.readContents(ctx, func(string) bool { return true })
@@ -322,7 +326,7 @@ func (n *Namespace) Show(ctx context.Context) (*NamespaceInfo, error) {
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
-	ns, err := n.storedItems(ctx)
+	ns, err := n.storedItems(ctx, n.frozenAt != 0)
 	if err != nil {
 		return nil, err
 	}
@@ -407,7 +411,7 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 	if err := n.c.refuseIfHeld(ctx, n.name); err != nil {
 		return fmt.Errorf("%s %s: %w", verb, n.name, err)
 	}
-	r, err := n.c.conn.Do(ctx, msg, true)
+	r, err := n.sendChange(ctx, msg)
 	if err == nil {
 		isAskedFor := msg.GetDrop().GetCancel()
 		if notice := r.GetTask().GetNotice(); !remark.Tell(ctx, notice) && !isAskedFor {

@@ -35,7 +35,12 @@ type reservation struct {
 // reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns nil
 // if the reservation has ended while it waited.
 func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Duration) (*reservation, error) {
-	r := &reservation{c: c, request: &api.Commit{Id: NewID(), Reserve: namespaces}, ended: make(chan struct{})}
+	return c.hold(ctx, &api.Commit{Id: NewID(), Reserve: namespaces}, limit)
+}
+
+// hold is reserve for a given request.
+func (c *Client) hold(ctx context.Context, request *api.Commit, limit time.Duration) (*reservation, error) {
+	r := &reservation{c: c, request: request, ended: make(chan struct{})}
 	state, err := r.renew(ctx)
 	for err == nil && state == Queued {
 		state, err = r.renew(ctx)

@@ -22,7 +22,7 @@ func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMes
 	example := commonExample(values)
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
-	return v.each(func(i int, n *Namespace) error {
+	return v.together(ctx, func(i int, n *Namespace) error {
 		from, to := v.share(i, len(values))
 		return n.setValue(ctx, key, &sentValue{data: jsonArray(values[from:to])}, &api.SetKey{Example: []byte(example)})
 	})
@@ -46,7 +46,7 @@ func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value)
 	}
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
-	return v.each(func(i int, n *Namespace) error { return n.setValue(ctx, key, parts[i], &api.SetKey{}) })
+	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, parts[i], &api.SetKey{}) })
 }
 
 // firstFailure returns the error of the first namespace in an error of a view.

@@ -31,6 +31,7 @@ type snapshot struct {
 	mayHold  bool // the reader can hold the namespaces
 	pin      bool // ask the node to keep the index; that costs more, so first tries do not
 	pinned   bool // the node keeps it
+	inLoop   bool // a loop runs in one of the namespaces
 	index    uint64
 	stamps   map[string]*api.Stamp
 	values   map[variableName]*api.Reply
@@ -62,6 +63,7 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 		if n := len(list.GetValues()); n == 0 || n > len(batch) {
 			return fmt.Errorf("%w: the node has answered with %d of %d variables", ErrInvalid, n, len(batch))
 		}
+		s.inLoop = s.inLoop || list.InLoop
 		if advances {
 			s.index, s.pinned = list.Index, list.Pinned
 		}
@@ -123,6 +125,10 @@ func (s *snapshot) use(name variableName, fn func(*api.Reply) error) error {
 // evaluate runs a task that computes the JSON of a variable, whose name is its source. The result
 // belongs to the index of the snapshot.
 func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
+	if s.inLoop && !s.pinned && !s.mayHold { // only a pinned index lets the task see the same round
+		s.outdated.Store(true)
+		return nil, errOutdated
+	}
 	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.stamps[t.Namespace]}}
 	if s.mayHold || s.pinned { // a task in the namespace would wait for the reader, and sees only the present
 		t.Namespace, t.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)

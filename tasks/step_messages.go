@@ -60,6 +60,9 @@ type Messages struct {
 	// that are in the middle of a round there. Only View.Messages sets them.
 	Cells int
 	Loops []string
+	// HalfRounds has those of Loops whose readers can see a part of that round, for example because the loop has failed.
+	HalfRounds []string
+	steerable  []string // those of Loops that let other work wait for the end of a round
 	// StoredRounds has Loop.Done for the IDs in Loops that run with StepOptions.StoreEvery.
 	StoredRounds map[string]int
 	// Files has the messages of a step that have created files within its group, by receiver and then in the order in which they
@@ -99,6 +102,7 @@ func (c *Client) listMessages(ctx context.Context, names []string, stale bool, r
 		}
 		all.Cells += int(r.GetMessages().GetCells())
 		all.Loops = append(all.Loops, r.GetMessages().GetLoops()...)
+		all.addSteering(r.GetMessages())
 		all.addStoredRounds(r.GetMessages().GetStoredRounds())
 	}
 	slices.Sort(all.Loops)

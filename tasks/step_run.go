@@ -53,6 +53,7 @@ type step struct {
 	times      partTimes
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
+	isPaced  bool          // see pacedParallel
 	isSlow   atomic.Bool   // see takeCredit
 
 	mu      sync.Mutex

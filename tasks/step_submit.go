@@ -36,7 +36,8 @@ const pacedParallel = 64
 // submitAll submits the tasks of all parts. Each submission needs one of a limited number of turns.
 func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	turns := make(chan struct{}, stepParallel)
-	if s.task.Within != 0 {
+	s.isPaced = s.task.Within != 0 && !s.meetsLoop(ctx)
+	if s.isPaced {
 		turns = make(chan struct{}, pacedParallel)
 	}
 	for i, p := range s.parts {
@@ -60,6 +61,20 @@ func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
+// meetsLoop reports whether a step with more than pacedParallel parts has one in a running loop. None of
+// its parts would end before the loop has all of them.
+func (s *step) meetsLoop(ctx context.Context) bool {
+	if len(s.parts) <= pacedParallel {
+		return false
+	}
+	v := &View{c: s.c}
+	for _, p := range s.parts {
+		v.names = append(v.names, p.namespace)
+	}
+	hasLoop, _ := v.hasRunningLoop(ctx) // the submissions report a farm that does not answer
+	return hasLoop
+}
+
 // growStack gives a new goroutine the stack that a submission needs. Otherwise the runtime copies the
 // stack twice in the middle of deep calls, which takes a tenth of the client's time in an empty step.
 //
@@ -73,7 +88,7 @@ func growStack() {
 // fetch the result. hasReader is true for the first parts, whose readers start at once. The other
 // parts keep only small results, because maxHeldBytes counts no result before its reader has it.
 //
-// Unless the task has Task.Within, submit calls endTurn before it waits for the result, so that the
+// Unless the step is paced, submit calls endTurn before it waits for the result, so that the
 // next submission can begin.
 func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn func()) (*Info, error) {
 	t, err := s.prepare(ctx, p)
@@ -92,7 +107,7 @@ func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn 
 	if mayWait && s.takeCredit(ctx, size) {
 		defer s.c.stepCredit.Release(size)
 		msg.Wait = true
-		if t.Within == 0 {
+		if !s.isPaced {
 			endTurn()
 		}
 	}

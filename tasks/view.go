@@ -18,7 +18,8 @@ const viewParallel = 64
 
 // View is an ordered list of namespaces to use together. A method of a view acts on each of its
 // namespaces, on several at the same time. A change is not one transaction: if some fail, the others
-// have still changed, and the error is a *ViewError that lists the failures.
+// have still changed, and the error is a *ViewError that lists the failures. A running loop gets the change
+// in all its namespaces between the same two rounds.
 type View struct {
 	c        *Client
 	names    []string
@@ -141,7 +142,7 @@ func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
 	}
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
-	return v.each(func(_ int, n *Namespace) error {
+	return v.together(ctx, func(_ int, n *Namespace) error {
 		if err != nil {
 			return fmt.Errorf("set %s in %s: %w", key, n.name, err)
 		}
@@ -151,7 +152,7 @@ func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
 
 // Delete removes a variable or declaration from each namespace.
 func (v *View) Delete(ctx context.Context, key string) error {
-	return v.each(func(_ int, n *Namespace) error { return n.Delete(ctx, key) })
+	return v.together(ctx, func(_ int, n *Namespace) error { return n.Delete(ctx, key) })
 }
 
 // Pull reads a variable from each namespace. The values are in the order of the view; an element is
@@ -159,7 +160,7 @@ func (v *View) Delete(ctx context.Context, key string) error {
 //
 // All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
 // cannot keep one version of them, the error is ErrConflict and there are no values.
-// Both log a warning if a loop is in the middle of a round there.
+// The members of a running loop have their values after the same round. Both log a warning if a loop has failed there.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) (err error) {

@@ -133,7 +133,9 @@ func TestScatterGivesOneType(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, c := range node.Calls() {
-				list = append(list, string(c.GetSet().GetExample()))
+				if q := c.GetSet(); q != nil {
+					list = append(list, string(q.Example))
+				}
 			}
 			return list
 		}

@@ -85,7 +85,7 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string
 	if len(resp.patches) == 0 {
 		return nil
 	}
-	if err := cmp.Or(p.entry.Receive(newChunks, newBytes), headroom.Check(newChunks)); err != nil {
+	if err := cmp.Or(p.entry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
 		return err
 	}
 	for key, patch := range resp.patches {

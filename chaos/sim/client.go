@@ -236,13 +236,14 @@ func (w *world) try(c *clientCall) {
 	if n == nil || w.messageLost() {
 		return
 	}
-	send := func() {
+	propose := func() {
 		n.propose(c.cmd, func(r scheduler.Result, err error) {
 			if err == nil && !w.messageLost() {
 				w.after(w.randomDuration(w.rnd, 100*time.Microsecond, 5*time.Millisecond), func() { w.answer(c, r) })
 			}
 		})
 	}
+	send := func() { n.afterStores(c.cmd, w.now+storePatience, propose) }
 	n.after(w.randomDuration(w.rnd, 100*time.Microsecond, 5*time.Millisecond), send)
 	if !w.plan.Calm && w.rnd.IntN(10) == 0 { // the message arrives twice
 		n.after(w.randomDuration(w.rnd, 100*time.Microsecond, 50*time.Millisecond), send)

@@ -10,6 +10,7 @@
 // There are three kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
 // deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
 // Search.Steps selects steps and loops, whose users cancel, stop, continue, resume, undo and remove them.
+// An event can wait for a wave of a loop (moments.go), so tests can let each planned end meet each wave.
 // In all kinds an operator follows the advice in the status, in refusals and in remarks.
 // A third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and portions.
 // Each farm begins at the feature level of the last release, and most rise to the newest level.

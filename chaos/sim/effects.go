@@ -117,7 +117,7 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 	w, place := x.worker.w, x.Place()
 	luck := hashOf(fmt.Sprint("effect ", x.Task, x.Number, w.now))
 	isAwaited := slices.ContainsFunc(w.waiting, func(e *Event) bool { return e.waitsFor(atEffect, place.Round) })
-	isDue := luck>>4%callsPerEffect == 0 || isAwaited && x.InStretch() && luck>>4%awaitedEvery == 0
+	isDue := luck>>4%callsPerEffect == 0 || (isAwaited && x.InStretch() && luck>>4%awaitedEvery == 0)
 	isErased := w.plan.removingDeed(place.Round, place.Position, len(place.Group)) != "" // its sentKey might never commit
 	if !w.plan.effects || place.Position < 0 || !isDue || isErased {
 		return ""
@@ -175,9 +175,9 @@ func (c *checker) checkEffects() {
 			happened[number]++
 		}
 	}
-	isGivenUp := func(x *expectedStep) bool { return x.isStretched() && x.isGivenUp() }
+	isGivenUp := slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool { return x.isStretched() && x.isGivenUp() })
 	for _, number := range slices.Sorted(maps.Keys(c.storedEffects)) {
-		if count := happened[number]; count > 1 || count == 0 && !slices.ContainsFunc(c.allSteps, isGivenUp) {
+		if count := happened[number]; count > 1 || (count == 0 && !isGivenUp) {
 			c.w.fail("effect", "the stored effect %s has happened %d times", number, count)
 		}
 	}

@@ -57,7 +57,7 @@ func isUnplanned(e Event) bool {
 // hasOnlyPlannedEnds reports whether workers leave, and nothing else may cost a stretch.
 func (p *Plan) hasOnlyPlannedEnds() bool {
 	leaves := func(e Event) bool { return e.Do == doLeave }
-	return p.undisturbed || slices.ContainsFunc(p.Events, leaves) && !slices.ContainsFunc(p.Events, isUnplanned)
+	return p.undisturbed || (slices.ContainsFunc(p.Events, leaves) && !slices.ContainsFunc(p.Events, isUnplanned))
 }
 
 // leave drains the worker like package agent. It starts again some time after its end.
@@ -134,7 +134,9 @@ func (w *world) shutDown(back time.Duration) {
 		stop()
 		return
 	}
-	w.withoutSprints(w.leader, w.now+handOverTime, stop)
+	n := w.leader
+	w.faultsEnd = max(w.faultsEnd, w.now+storePatience)
+	n.afterStores(nil, w.now+storePatience, func() { w.withoutSprints(n, w.now+handOverTime, stop) })
 }
 
 // isInPlannedEnd reports whether the end of all faults would cut a planned end short.

@@ -86,7 +86,7 @@ func (c *checker) checkRemains() {
 	// a message that a removal has cancelled.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
-		isReleased := k.work.op == opEffect || k.step.isStretched() && k.final == scheduler.Cancelled
+		isReleased := k.work.op == opEffect || (k.step.isStretched() && k.final == scheduler.Cancelled)
 		return !isReleased && (k.step != nil || !k.isFromOutside)
 	})
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {

@@ -158,6 +158,9 @@ func (f *expectedQueues) set(c *scheduler.SetQueue) {
 
 // checkLimits checks the limits after an assignment.
 func (c *checker) checkLimits(k *expectedTask) {
+	if k.step.isStretched() && c.runsNoCode(k.id) {
+		return
+	}
 	q := c.queues.of(k.queue)
 	if q.paused {
 		c.w.fail("limit", "task %s starts in queue %s, which is paused", k.id, k.queue)

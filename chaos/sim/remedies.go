@@ -132,7 +132,12 @@ func (o *operator) remove(a advice) {
 
 func (o *operator) retry(a advice) { o.send(&scheduler.Retry{ID: a.task, Request: o.nextCallName()}) }
 
-func (o *operator) cancel(a advice) { o.send(&scheduler.Cancel{ID: a.task}) }
+// cancel spares the tasks of effects, because checkEffects expects each of them.
+func (o *operator) cancel(a advice) {
+	if k := o.tasks[a.task]; k == nil || k.work.op != opEffect {
+		o.send(&scheduler.Cancel{ID: a.task})
+	}
+}
 
 // retryOwnMessage leaves the final answers to clients as they are.
 func (o *operator) retryOwnMessage(a advice) {

@@ -109,7 +109,7 @@ func (f loopFarm) stopsAndContinues() {
 	f.want(0, "b\n", "", append([]string{"exec", "--detach"}, loop...)...)
 	awaitProgress()
 	f.want(0, "1000000\tb{0..1}", "", "status")
-	f.want(0, "", "loop b runs", "exec", "b*", "n")
+	f.want(0, "", "", "exec", "b*", "n")
 	f.want(4, "", "ID of a loop", "exec", "--id", "b", "b0", "n++")
 	f.want(0, "", "loop b ", "task", "cancel", "b")
 	wantStopped()

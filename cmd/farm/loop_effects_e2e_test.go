@@ -184,14 +184,14 @@ func TestLoopsWithoutASandbox(t *testing.T) {
 }
 
 // manyRounds is the length of the loops whose log entries are counted.
-const manyRounds = 600
+const manyRounds = 250
 
-// wantRoundsInTheLog checks whether the loop has needed a log entry or more for each round. An ordinary
+// wantRoundsInTheLog checks whether the loop has needed over two log entries for each round. An ordinary
 // round needs at least one for each wave.
 func (l *effectLoop) wantRoundsInTheLog(want bool) {
 	entries, rounds := int(l.logEntries()-l.firstEntry), l.model.plan.rounds
 	l.Logf("%d rounds have needed %d log entries", rounds, entries)
-	if areInTheLog := entries > rounds; areInTheLog != want {
+	if areInTheLog := entries > 2*rounds; areInTheLog != want {
 		l.Errorf("the rounds are in the log: got %t, want %t", areInTheLog, want)
 	}
 }

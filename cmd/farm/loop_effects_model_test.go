@@ -125,7 +125,7 @@ func (p effectPlan) add(effect string, at place) {
 		at.wave = max(at.wave, 1)
 	}
 	waker := place{at.round - 1, 0, at.member}
-	isTaken := p.effects[at] != "" || effect == "wait" && p.effects[waker] != ""
+	isTaken := p.effects[at] != "" || (effect == "wait" && p.effects[waker] != "")
 	endsTooMuch := at.round == p.rounds && (effect == "remove" || effect == "panic-remove-task")
 	if isTaken || endsTooMuch {
 		return

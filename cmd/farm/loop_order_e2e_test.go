@@ -216,7 +216,7 @@ func (l *mixLoop) failsInItsLastWave() {
 	l.begin(true, 7)
 	l.want(0, "", "", "set", l.id+"3", "BadRound", "7")
 	said := runProcess(l.T, l.dir, "", l.command("1h", "--retries", "1")...)
-	for _, text := range []string{"message Take from " + l.id, "broken", "has failed in round 7 of"} {
+	for _, text := range []string{l.id + "3: message ", "broken", "has failed in round 7 of"} {
 		if said.code != exitFailed || !strings.Contains(said.err, text) {
 			l.Errorf("the failure lacks %q: %+v", text, said)
 		}

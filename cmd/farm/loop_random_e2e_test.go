@@ -74,7 +74,7 @@ func roundOfEvent(t *testing.T, client *tasks.Client, round tasks.Task) int {
 	}
 	for _, name := range names {
 		// An ordinary round keeps the parts that have succeeded.
-		if shown := number(name, "Rounds"); loop.Done != failed-1 || shown != failed-1 && shown != failed {
+		if shown := number(name, "Rounds"); loop.Done != failed-1 || (shown != failed-1 && shown != failed) {
 			t.Errorf("loop %s has failed in round %d, but has done %d, and %s shows round %d", round.ID, failed, loop.Done, name, shown)
 		}
 	}

@@ -99,9 +99,9 @@ func (f loopFarm) storesForOthersAndAtAStop() {
 		})
 	}
 	awaitStretch()
-	f.want(0, inEach("s", 1), "has last stored round 1", "get", "s*", "n")
+	f.want(0, inEach("s", 1), "", "get", "s*", "n")
 	f.want(0, "every 1h0m0s; round 1 was stored at", "", "task", "show", "s")
-	f.want(0, "true", "waits for a store", "exec", "s0", fmt.Sprint("n >= ", running))
+	f.want(0, "true", "", "exec", "s0", fmt.Sprint("n >= ", running))
 
 	awaitStretch()
 	interruptedIn := running

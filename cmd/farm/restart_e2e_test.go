@@ -178,7 +178,7 @@ func (f restartFarm) setsOnce() {
 	f.want(0, `{"Shown":1}`, "lower-case", "exec", "s*", "struct{ Shown, hidden int }{1, 2}")
 }
 
-// outlivesSIGTERM also checks the warnings of those who read the loop's namespaces.
+// outlivesSIGTERM also checks that those who read the loop's namespaces get no warning.
 func (f restartFarm) outlivesSIGTERM() {
 	f.want(0, "", "", "exec", "t{0..1}", `import "farm"; n, xs := 0, []int{1}`)
 	var said strings.Builder
@@ -191,13 +191,11 @@ func (f restartFarm) outlivesSIGTERM() {
 	if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err == nil || !strings.Contains(said.String(), "it continues without this command") {
 		f.Errorf("after SIGTERM: %v, %s", err, &said)
 	}
-	const warning = "warning: loop t has not ended"
-	f.want(0, "", warning, "ns", "fork", "t0", "copy")
-	f.want(0, "", warning, "ns", "export", "t0", "t0.farmns")
 	f.want(0, "", "", "backup", "nightly")
-	f.want(0, "", warning, "restore", "--ns", "t0", "--as", "restored", "nightly")
-	if r := runProcess(f.T, f.dir, "", "gather", "t*", "xs"); strings.Count(r.err, warning) != 1 {
-		f.Errorf("gather does not warn once: %+v", r)
+	for _, line := range []string{"ns fork t0 copy", "ns export t0 t0.farmns", "restore --ns t0 --as restored nightly", "gather t* xs"} {
+		if r := runProcess(f.T, f.dir, "", strings.Fields(line)...); r.code != 0 || strings.Contains(r.err, "loop t") {
+			f.Errorf("%s: %+v", line, r)
+		}
 	}
 	f.want(0, "", "", "set", "t{0..1}", "n", "1")
 	f.want(0, "", "after round 3 of 3", "task", "wait", "t")

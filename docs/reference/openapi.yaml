@@ -487,6 +487,7 @@ components:
         value_round: {type: integer, format: int64, description: "round of that value"}
         series: {type: array, items: {allOf: [{$ref: "#/components/schemas/LoopPoint"}]}, description: "that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"}
         warnings: {type: array, items: {type: string}, description: "first occurrence of each warning of its tasks"}
+        steering: {type: array, items: {type: string}, description: "last 8 changes by other work while the loop ran, each with its round"}
         file_bytes: {type: integer, format: int64, description: "size of the created files that the farm keeps"}
         files_lost_round: {type: integer, format: int64, description: "files of the rounds up to this one can be missing"}
         output_bytes: {type: integer, format: int64, description: "space that the farm uses for its output"}

@@ -1,6 +1,8 @@
 package apiconv
 
 import (
+	"slices"
+
 	"errors"
 	"strconv"
 
@@ -21,6 +23,16 @@ func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.
 		Output: q.GetOutput(), FromEntry: q.GetFromEntry(), LastEntries: q.GetLastEntries(),
 		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
 	})
+	isChange := func(e scheduler.JournalEntry) bool { return e.Kind == scheduler.EntryChanged }
+	for _, e := range j.Warnings {
+		if isChange(e) {
+			v.Steering = append(v.Steering, e.Text)
+		}
+	}
+	j.Warnings = slices.DeleteFunc(j.Warnings, isChange)
+	if !q.GetKnowsChanges() { // the client would print them as standard output
+		j.Output = slices.DeleteFunc(j.Output, isChange)
+	}
 	v.Value, v.ValueRound, v.Warnings = text.Valid(j.Value), j.ValueRound, loopEntries(j.Warnings)
 	addSpace(v, j)
 	if q == nil {

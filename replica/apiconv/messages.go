@@ -39,7 +39,9 @@ func listMessages(q *api.ListMessages, by string) View {
 			if s.PermitsNamespace(by, name).Code != scheduler.OK {
 				continue
 			}
-			addSteps(list, s, name)
+			if hidesTasks := addSteps(list, s, name); hidesTasks {
+				continue
+			}
 			due, failed := s.MessagesTo(name, min(1, maxFailedMessages-len(list.Failed)))
 			if due {
 				list.Due++

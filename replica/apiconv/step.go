@@ -132,6 +132,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 		return v
 	}
 	v.State, v.Rounds, v.Done, v.Agreed = x.State.String(), x.Rounds, x.Done, x.Agreed
+	v.Steerable = x.Steerable
 	v.Stopping = x.Stopping && x.State == scheduler.Running
 	v.Cutting, v.RoundTime = x.Cutting, x.RoundTime
 	v.StoreEvery, v.StoredAt, v.RunningRound, v.Storing = x.StoreEvery, x.StoredAt, x.RunningRound, x.Storing
@@ -204,11 +205,19 @@ func listLoops(by string) View {
 	}
 }
 
-// addSteps adds the unfinished steps of a namespace to a list.
-func addSteps(list *api.MessageList, s *scheduler.State, namespace string) {
+// addSteps adds the unfinished steps of a namespace to a list. It reports whether its readers see no effect
+// of unfinished tasks.
+func addSteps(list *api.MessageList, s *scheduler.State, namespace string) (hidesTasks bool) {
 	hasPart, loops := s.StepsIn(namespace)
-	if hasPart {
+	m := s.Membership(namespace)
+	if hasPart && !m.HidesTasks {
 		list.Cells++
+	}
+	if m.Loop != "" && !slices.Contains(list.Steerable, m.Loop) {
+		list.Steerable = append(list.Steerable, m.Loop)
+		if m.WholeRounds {
+			list.WholeRounds = append(list.WholeRounds, m.Loop)
+		}
 	}
 	for _, id := range loops {
 		if slices.Contains(list.Loops, id) {
@@ -222,4 +231,5 @@ func addSteps(list *api.MessageList, s *scheduler.State, namespace string) {
 			list.StoredRounds[id] = x.Done
 		}
 	}
+	return m.HidesTasks
 }

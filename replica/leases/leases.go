@@ -564,9 +564,10 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Now, a.Holds = s.Today(), t.Places()
 	}
 	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
+	d := s.DraftOf(t)
+	a.GuestSlots, a.StretchSlots = uint32(d.GuestSlots), uint32(d.StretchSlots)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)
-		d := s.DraftOf(t)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
 		a.Step.OpensSprint, a.Step.ReportsSprint = d.OpensSprint, d.ReportsSprint
 		if d.ReportsSprint != 0 {
@@ -577,10 +578,6 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		if len(d.Lent) > 0 {
 			a.Work = slices.Concat(d.Lent, a.Work)
 		}
-	}
-	if w := s.Worker(x.worker); w != nil && a.Step.GetStretch() == 0 {
-		guestSlots, stretchSlots := w.Allowance(t, s.Namespace(t.Home()))
-		a.GuestSlots, a.StretchSlots = uint32(guestSlots), uint32(stretchSlots)
 	}
 	if t.Options != nil {
 		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)

@@ -30,9 +30,10 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) 
 	}
 	names, size := t.Namespaces(), uint64(0)
 	if index := apiconv.ReadAt(t); index != 0 {
+		present := s
 		s = nil
 		if x.pinned != nil {
-			s = x.pinned(index, names)
+			s = x.pinned(index, names).AfterRounds(names, present.Membership)
 		}
 		if s == nil {
 			out.Refusal = fmt.Sprintf("the task reads log index %d, which the leader has not kept: read again", index)

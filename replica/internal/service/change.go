@@ -68,7 +68,7 @@ func (x *change) start() {
 		largeNamespace = ns != nil && (ns.ChunkedBytes > 0 || ns.Bytes > chunk.CrowdedBytes/2)
 	})
 	switch {
-	case !x.remove && !largeRequest && n.setQueues.join(x, !exists || manyItems):
+	case !x.remove && !largeRequest && x.q.Rendezvous == "" && n.setQueues.join(x, !exists || manyItems):
 		x.c.ReleaseCredit() // the queue can wait for a long task
 	case largeRequest || largeNamespace:
 		n.life.Go(func() { x.submit(x.plan()) })
@@ -110,7 +110,11 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 	}
 	if err == nil {
 		task.ID, task.Namespace = id, x.q.Namespace
-		n.submitAndWait(x.c, task, x.finish)
+		if x.q.Rendezvous != "" {
+			x.submitEarly(task)
+		} else {
+			n.submitAndWait(x.c, task, x.finish)
+		}
 		return
 	}
 	if t := n.finishedTask(id); t != nil { // the call is a repeated one
@@ -121,6 +125,41 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		return
 	}
 	n.router.Retry(x.c, err)
+}
+
+// submitEarly submits a task that waits for the rendezvous of its client, and answers the call at once.
+func (x *change) submitEarly(task *scheduler.Submit) {
+	n := x.n
+	task.FollowRendezvous(x.q.Rendezvous)
+	n.store.Propose(x.c.Request(task), func(r scheduler.Result, err error) {
+		switch {
+		case err != nil:
+			n.router.Retry(x.c, err)
+		case r.Code == scheduler.Missing: // the task's chunks have expired: start again
+			n.router.Forward(x.c)
+		case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
+			n.refusedSubmit(x.c, r)
+		case !x.answerIfEarly(task.ID):
+			n.submitAndWait(x.c, task, x.finish)
+		}
+	})
+}
+
+// answerIfEarly answers the call if a task waits for its rendezvous, and reports whether it has. Otherwise
+// the task stems from an earlier command with the same ID, and the call must wait for its end.
+func (x *change) answerIfEarly(id string) bool {
+	var v *api.Task
+	x.n.store.FSM.View(func(s *scheduler.State) {
+		if t := s.Task(id); t != nil && !t.State.Final() && t.Rendezvous() == x.q.Rendezvous {
+			v = apiconv.Task(t)
+		}
+	})
+	if v == nil {
+		return false
+	}
+	v.Notice = x.notice
+	x.n.answerTask(x.c, v)
+	return true
 }
 
 // awaitEarlierCall reports whether an earlier call of the request has submitted the task, and then lets the change wait for it.
@@ -141,8 +180,10 @@ func (x *change) awaitEarlierCall(id string) (exists bool) {
 // finish answers the call with the finished task, or starts the next try if another change came
 // first. The apply path may call it, so the next try needs its own goroutine.
 func (x *change) finish(t *scheduler.TaskRecord) {
+	isOfOtherRendezvous := t.Rendezvous() != "" && t.Rendezvous() != x.q.Rendezvous
+	wasAbandoned := isOfOtherRendezvous && t.State == scheduler.Failed && t.Started == 0
 	switch {
-	case !t.Outdated():
+	case !t.Outdated() && !wasAbandoned:
 		v := apiconv.Task(t)
 		v.Id, v.Notice = x.q.Id, x.notice
 		x.n.answerTask(x.c, v)

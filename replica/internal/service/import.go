@@ -22,6 +22,16 @@ func (n *Service) submitNamespaceTask(c *route.Call, q interface {
 // importItems creates a namespace with the given items. The change fits only a namespace that
 // does not exist. Clients send the chunks of large items before the request.
 func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
+	loop := ""
+	n.store.FSM.View(func(s *scheduler.State) {
+		if versionOf(s, q.GetNamespace()) > 0 && s.Task(q.GetId()) == nil {
+			loop = s.Membership(q.GetNamespace()).Loop
+		}
+	})
+	if loop != "" {
+		c.Refuse(scheduler.RefuseReplacement(loop, q.GetNamespace()))
+		return
+	}
 	change := scheduler.Delta{At: 1}
 	for _, it := range q.GetItems() {
 		m, err := transfer.DecodeManifest(it.GetParts())

@@ -15,13 +15,21 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	var v *api.Namespace
 	var list values.ItemList
 	var versions []uint64
-	inlineBytes := uint64(0)
-	n.store.FSM.View(func(s *scheduler.State) {
+	inlineBytes, isGone := uint64(0), false
+	n.store.FSM.View(func(now *scheduler.State) {
+		s := n.contentAt(now, q.At, []string{q.Name})
+		if q.WholeRound {
+			s = s.AfterRounds([]string{q.Name}, now.Membership)
+		}
+		if s == nil {
+			isGone = true
+			return
+		}
 		found := s.Namespace(q.Name)
 		if found == nil || !found.Exists() {
 			return
 		}
-		v = namespaceView(s, found)
+		v = namespaceView(now, found)
 		inlineBytes = found.Bytes - found.ChunkedBytes
 		if q.Items && inlineBytes > MaxStoredBytes {
 			return
@@ -29,6 +37,8 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 		s.StoredItems(q.Name, 0, func(it scheduler.Item, version uint64) { list, versions = append(list, it), append(versions, version) })
 	})
 	switch {
+	case isGone:
+		c.Fail(api.Code_CONFLICT, "the namespaces kept changing, and the farm could not keep one version of them: try again")
 	case v == nil:
 		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Name)
 	case q.Items && inlineBytes > MaxStoredBytes:

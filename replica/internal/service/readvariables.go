@@ -1,7 +1,9 @@
 package service
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,16 +33,21 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	}
 	out, err := &api.VariableList{}, n.life.Ctx.Err()
 	n.store.FSM.ViewAt(func(now *scheduler.State, index uint64) {
-		s := now
-		out.Index = index
-		if pinned != 0 {
-			s, out.Index, out.Pinned = n.store.FSM.Pinned(pinned, namesOf(q)), pinned, true
+		names := namesOf(q)
+		stateAt := func(index uint64) *scheduler.State {
+			if q.GetTask() != "" { // the report of the task must name the present versions
+				return n.contentAt(now, index, names)
+			}
+			return n.contentAt(now, index, names).AfterRounds(names, now.Membership)
 		}
+		s := stateAt(pinned)
+		out.Index, out.Pinned = cmp.Or(pinned, index), pinned != 0
+		out.InLoop = q.GetTask() == "" && slices.ContainsFunc(names, func(name string) bool { return now.Membership(name).WholeRounds })
 		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
 		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
-			s, out.Index, out.Pinned = n.store.FSM.Pinned(q.At, namesOf(q)), q.At, true
+			s, out.Index, out.Pinned = stateAt(q.At), q.At, true
 		}
 		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
 			err = values.ErrChanged
@@ -59,6 +66,19 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	default:
 		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
 	}
+}
+
+// contentAt returns some namespaces at a pinned index, or nil if the pin has ended. The index 0 stands for the present.
+func (n *Service) contentAt(now *scheduler.State, index uint64, names []string) *scheduler.State {
+	if index == 0 {
+		return now
+	}
+	return n.store.FSM.Pinned(index, names)
+}
+
+// shown returns a state with the content of a namespace that its readers see.
+func shown(s *scheduler.State, name string) *scheduler.State {
+	return s.AfterRounds([]string{name}, s.Membership)
 }
 
 // servedTask returns a live task that the caller may serve. It returns nil for other tasks.

@@ -27,7 +27,11 @@ func (n *Service) reserve(c *route.Call, q *api.Commit) {
 			return
 		}
 	}
-	n.store.Propose(c.Request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
+	task := scheduler.Reserve(q.Id, q.Reserve)
+	if q.Rendezvous {
+		task = scheduler.Rendezvous(q.Id, q.Reserve[0])
+	}
+	n.store.Propose(c.Request(task), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.Retry(c, err)

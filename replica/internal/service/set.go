@@ -44,7 +44,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	now := content{items: namespace.Items{}}
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
-		now.busy = isBusy(s, x.q.Namespace)
+		now.busy = isBusy(s, x.q.Namespace) || x.q.Rendezvous != ""
 		now.takesEngine = takesEngine(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
@@ -233,10 +233,13 @@ func (x *change) planByWorker(given namespace.Given) (*scheduler.Submit, error) 
 	return &scheduler.Submit{Kind: scheduler.Run, Body: body}, nil
 }
 
-// isBusy reports whether a namespace has unfinished tasks.
+// isBusy reports whether a namespace has unfinished tasks or rounds. A round can change it without a task.
 func isBusy(s *scheduler.State, name string) bool {
-	ns := s.Namespace(name)
-	return ns != nil && ns.Queue() > 0
+	if ns := s.Namespace(name); ns != nil && ns.Queue() > 0 {
+		return true
+	}
+	_, loops := s.StepsIn(name)
+	return len(loops) > 0
 }
 
 // takesEngine reports whether a set gives its default engine to a namespace. See package engines.

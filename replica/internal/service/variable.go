@@ -21,7 +21,7 @@ const maxAnswer = api.MaxMessage - 64<<10
 func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	if q.Encoded {
 		n.show(c, func(s *scheduler.State) *api.Reply {
-			v, e := encodedVariable(s, q)
+			v, e := encodedVariable(shown(s, q.Namespace), q)
 			if e != nil {
 				return &api.Reply{Error: e}
 			}
@@ -31,7 +31,7 @@ func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	}
 	var list values.ItemList
 	var version uint64
-	n.store.FSM.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
+	n.store.FSM.View(func(s *scheduler.State) { list, version = variableItems(shown(s, q.Namespace), q.Namespace, q.Key) })
 	if list.ChunkedBytes() == 0 {
 		n.sendJSON(c, q, list, version)
 		return
@@ -101,7 +101,7 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 	items, release, err := n.values.LoadItems(list)
 	if errors.Is(err, values.ErrChanged) {
 		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {
-			list, version = variableItems(s, q.Namespace, q.Key)
+			list, version = variableItems(shown(s, q.Namespace), q.Namespace, q.Key)
 			return list
 		})
 	}

@@ -28,7 +28,8 @@ func (n *Service) Write(c *route.Call) {
 			n.changeItem(c, op.Set, false)
 		}
 	case *api.Call_Delete:
-		n.changeItem(c, &api.SetKey{Id: op.Delete.GetId(), Namespace: op.Delete.GetNamespace(), Key: op.Delete.GetKey()}, true)
+		n.changeItem(c, &api.SetKey{Id: op.Delete.GetId(), Namespace: op.Delete.GetNamespace(), Key: op.Delete.GetKey(),
+			Rendezvous: op.Delete.GetRendezvous()}, true)
 	case *api.Call_Commit:
 		if n.admitSets(c, op.Commit.GetId(), op.Commit.GetAccess().GetSets()...) {
 			n.life.Go(func() { n.commitSets(c, op.Commit) })

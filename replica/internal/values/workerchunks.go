@@ -25,7 +25,7 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 			}
 			if index := apiconv.ReadAt(t); index == 0 {
 				f.inNamespaces(s, t.Namespaces(), f.scanned)
-			} else if past := n.store.FSM.Pinned(index, t.Namespaces()); past != nil {
+			} else if past := n.store.FSM.Pinned(index, t.Namespaces()).AfterRounds(t.Namespaces(), s.Membership); past != nil {
 				f.inNamespaces(past, t.Namespaces(), map[string]bool{})
 			}
 		}

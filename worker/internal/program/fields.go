@@ -246,8 +246,8 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 	if err := c.fetchFields(largeItems{key: m.large[key]}); err != nil { // the worker may have loaded the namespace again
 		return nil, 0, err
 	}
-	newChunks := m.large[key].PatchBytes(edits)
-	if err := cmp.Or(c.entry.Receive(newChunks, int64(edits.NewBytes())), headroom.Check(newChunks)); err != nil {
+	newChunks, newBytes := m.large[key].PatchBytes(edits), int64(edits.NewBytes())
+	if err := cmp.Or(c.entry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
 		return nil, 0, err
 	}
 	large := m.large[key].Patch(edits)
@@ -270,13 +270,8 @@ func (c *exchange) takeChange(body []byte) error {
 	}
 	heads := namespace.UnitHeads(change.Unit, r.binding.Types)
 	key := keyOf(change.Unit[0])
-	if size := int64(len(change.Data)); size >= outcome.LargeResponse {
-		if err := c.entry.Receive(size, size); err != nil {
-			return err
-		}
-	}
-	var item []byte
-	if err := headroom.Use(int64(len(change.Data)), func() { item = append(heads[0], change.Data...) }); err != nil {
+	item, err := c.joinItem(heads[0], change, body)
+	if err != nil {
 		return err
 	}
 	size := len(item)
@@ -305,6 +300,25 @@ func (c *exchange) takeChange(body []byte) error {
 		return &refusal{failure: &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", m.changedBytes, limit)}}
 	}
 	return nil
+}
+
+// joinItem puts a head before the data of a change. A large item takes over the memory of its frame.
+func (c *exchange) joinItem(head []byte, change protocol.Change, body []byte) (item []byte, err error) {
+	size := len(head) + len(change.Data)
+	if size < outcome.LargeResponse {
+		return append(head, change.Data...), nil
+	}
+	if len(change.Patch) == 0 && size <= cap(body) {
+		item = body[:size]
+		copy(item[len(head):], change.Data)
+		copy(item, head)
+		return item, c.entry.Receive(int64(size), 0)
+	}
+	if err := c.entry.Receive(int64(size), int64(size)); err != nil {
+		return nil, err
+	}
+	err = headroom.Use(int64(size), func() { item = append(head, change.Data...) })
+	return item, err
 }
 
 // mayChange reports whether a unit consists of sorted fields that the call has not changed yet.

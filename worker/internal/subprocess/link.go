@@ -247,6 +247,9 @@ func (l *Link) WriteAll(parts [][]byte) (int, error) {
 	return l.requests.WriteAll(parts)
 }
 
+// spareBytes is the free capacity of a large frame. It lets a variable get its head without a copy.
+const spareBytes = 8 << 10
+
 // Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless budget is nil. The
 // caller must release the reserved bytes. After a *headroom.Error the link is unusable.
 func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, reserved int64, err error) {
@@ -263,7 +266,8 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 				return nil, err
 			}
 		}
-		return outcome.Allocate(n)
+		b, err := outcome.Allocate(n + spareBytes)
+		return b[:min(n, len(b))], err
 	})
 	if err != nil {
 		budget.Release(reserved)

@@ -7,6 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/tasks"
 )
 
 func (a *actions) removeVariableCommand() *cli.Command {
@@ -15,8 +16,8 @@ func (a *actions) removeVariableCommand() *cli.Command {
 		Description: "KEY is the name of the variable or declaration. " + connect.SelectionHelp,
 		Flags:       cmdline.ClientFlags(),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
-			return a.forEachNamespace(ctx, conn, args[0], func(ctx context.Context, ns string) error {
-				return missingNamespace(ctx, conn.Namespace(ns), conn.Namespace(ns).Delete(ctx, args[1]))
+			return a.changeTogether(ctx, conn, args[0], func(ctx context.Context, n *tasks.Namespace) error {
+				return missingNamespace(ctx, n, n.Delete(ctx, args[1]))
 			})
 		}),
 	}

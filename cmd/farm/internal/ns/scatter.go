@@ -25,7 +25,7 @@ func (a *actions) scatterCommand() *cli.Command {
 		Name: "scatter", Usage: "split a list among namespaces, in order", UsageText: "farm scatter [flags] NS KEY FILE...",
 		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md); - is standard input. Each " +
 			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
-			"gets a type that fits the whole list. " + connect.SelectionHelp + " After an interruption, some namespaces can have their part and others not; run the command again.",
+			"gets a type that fits the whole list. " + connect.SelectionHelp + " A running loop gets all parts between the same two rounds. In other namespaces, after an interruption, some can have their part and others not; run the command again.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(), setIDFlag())...),
 		Action: cmdline.Action(3, -1, func(c *cli.Context, args []string) error {
 			o := datafile.Reader{Streams: a.io, Paths: args[2:]}

@@ -108,12 +108,12 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 // runSet sets a variable in all namespaces of a selection.
 func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value) error {
 	sets := &rerun.Sets{ID: id, Variable: key}
-	err := a.forEachNamespace(sets.Gather(ctx), conn, selection, func(ctx context.Context, ns string) error {
-		set := conn.Namespace(ns).WithID(id).SetJSON
+	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
+		set := n.WithID(id).SetJSON
 		if v.Strict {
-			set = conn.Namespace(ns).WithID(id).SetJSONStrict
+			set = n.WithID(id).SetJSONStrict
 		}
-		if err := set(ctx, key, v.JSON); !sets.Refuses(ns) {
+		if err := set(ctx, key, v.JSON); !sets.Refuses(n.Name()) {
 			return err
 		}
 		return nil // endSets reports all conflicts together

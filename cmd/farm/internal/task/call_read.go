@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -88,6 +89,10 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 
 // warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
 func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
+	if m, _ := group.Messages(ctx); len(m.Loops) > 0 { // each object is read at its own moment
+		a.io.Message("%s", remark.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
+		return nil
+	}
 	warning, err := view.MessageWarning(ctx, group, "farm call")
 	if warning != "" {
 		a.io.Message("%s", warning)

@@ -94,6 +94,9 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 		}
 		line("stores", view.LoopStores(l))
 		line("losses", view.LoopLosses(l))
+		for _, change := range l.Steering {
+			line("steering", change)
+		}
 		line("started", object.Started)
 		line("changed", object.Changed)
 		line("problem", l.Problem)

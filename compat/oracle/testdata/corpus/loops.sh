@@ -84,15 +84,13 @@ farm exec --id "grow$ROUND" --rounds 6 --store-every 1h 'cell{0..1}' 'turn()'
 farm logs -o '{{if not .stderr}}{{.round}} {{.namespace}} {{.text}}{{end}}' "grow$ROUND" | grep .
 farm task show -o '{{.state}} {{.done}} {{.store_every}} {{.value}} {{range .series}}{{.round}}:{{.value}} {{end}}' "grow$ROUND"
 farm task show -o '{{.warnings}}' "grow$ROUND" | grep -o 'too warm'
-# A failure drops the rounds since the last store, and the retry repeats them.
+# The releases show different rounds after a failure, but the same result after the retry.
 farm exec --id "grow$ROUND" --rounds 9 --store-every 1h 'cell{0..1}' 'turn()' # exits 1
-farm task show -o '{{.state}} {{.done}} {{.failed_round}}' "grow$ROUND"
-farm get 'cell{0..1}' sum
+farm task show -o '{{.state}} {{.failed_round}}' "grow$ROUND"
 farm set cell1 broken false
 farm task retry "grow$ROUND"
 farm task wait "grow$ROUND"
 farm get 'cell{0..1}' sum
-farm exec --rounds 2 --store-every 1h --fail-after-losses 1 'cell{0..1}' 'turn()' # exits 2
 
 ## script-starts-again
 # The second round skips the setup, and continues the loop.

@@ -52,13 +52,14 @@ func (ns *CachedNamespace) splitHeld() (old, added int64) {
 	return old, held - old
 }
 
-// changingBytes estimates the variables that the store of an open draft will encode.
+// changingBytes estimates the variables that the store of an open draft will encode. New ones count half
+// as much again, because the worker holds them both in a patch and in chunks.
 func (ns *CachedNamespace) changingBytes() int64 {
 	if !ns.hasOpenDraft() {
 		return 0
 	}
 	_, added := ns.splitHeld()
-	return min(ns.changedBytes, ns.ItemBytes) + added
+	return min(ns.changedBytes, ns.ItemBytes) + added + added/2
 }
 
 // unmeasuredBytes returns the memory of the keeper that is either garbage or growth.

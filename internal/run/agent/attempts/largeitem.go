@@ -158,9 +158,11 @@ func (c *cutter) write(b []byte) {
 	if c.pending == nil {
 		c.pending = make([]byte, 0, chunk.MaxBytes+1)
 	}
-	c.pending = append(c.pending, b...)
-	if len(c.pending) > 4*chunk.MaxBytes {
-		c.cut()
+	for part := range slices.Chunk(b, 4*chunk.MaxBytes) { // a large edit needs no further copy
+		c.pending = append(c.pending, part...)
+		if len(c.pending) > 4*chunk.MaxBytes {
+			c.cut()
+		}
 	}
 }
 

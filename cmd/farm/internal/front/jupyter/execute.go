@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"farm/cmd/farm/internal/front/assist"
@@ -43,7 +44,8 @@ type run struct {
 	out  *output
 	io   *console.Streams // writes to out
 
-	setID string // for the sets of a magic with --id, see storeInTargets
+	setID   string   // for the sets of a magic with --id, see storeInTargets
+	setters sync.Map // *tasks.Namespace by name, see forEachTogether
 
 	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting for
 	// their outcome.

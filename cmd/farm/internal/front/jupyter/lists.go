@@ -58,9 +58,17 @@ func (r *run) collect(targets []string, list, variable string, read func(*scope)
 	}
 	elements := make([]string, len(targets))
 	parts := make([][]byte, len(targets))
+	frozen, err := r.conn.View(targets...).Frozen(r.work)
+	if err != nil {
+		return err
+	}
+	sources := map[string]*tasks.Namespace{}
+	for _, n := range frozen {
+		sources[n.Name()] = n
+	}
 	var first *scope
-	err := r.forEach(targets, func(i int) error {
-		from, err := r.scope(targets[i])
+	err = r.forEach(targets, func(i int) error {
+		from, err := r.scopeIn(sources[targets[i]], "")
 		if err != nil {
 			return err
 		}
@@ -105,7 +113,7 @@ func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) erro
 	if t := before.typeOf(name); t == nil || before.source(t) != typ {
 		declaration = fmt.Sprintf("var %s %s", name, typ)
 	}
-	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.conn.Namespace(before.namespace), variable, encoded) })
+	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.setterOf(before.namespace), variable, encoded) })
 }
 
 // setList stores an encoded list. See namespace.Given for this use of SetJSON.

@@ -24,14 +24,14 @@ func onceFlags(f *flag.FlagSet, o *magicOptions) { f.StringVar(&o.onceID, "id", 
 // target its value. It says in one line where the magic is skipped, and returns one error for all conflicts.
 func (r *run) storeInTargets(s step, targets []string, values [][]byte, store func(i int) error) error {
 	if s.options.onceID == "" {
-		return r.forEach(targets, store)
+		return r.forEachTogether(targets, store)
 	}
 	// The sets get a new ID in each run, because the seal decides whether they run. They still need an ID.
 	// Without one, a repeated step would warn that these sets have taken away its effect.
 	r.setID = tasks.NewID()
 	defer func() { r.setID = "" }()
 	sets := &rerun.Sets{ID: s.options.onceID, Variable: s.args[0]}
-	err := r.forEach(targets, func(i int) error {
+	err := r.forEachTogether(targets, func(i int) error {
 		return r.storeOnce(sets, targets[i], values[i], func() error { return store(i) })
 	})
 	if notice := sets.Notice(); notice != "" {

@@ -2,7 +2,10 @@ package jupyter
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -47,6 +50,33 @@ func (r *run) forEach(targets []string, do func(i int) error) error {
 	}
 	e.text += "The cell " + e.message + "."
 	return e
+}
+
+// forEachTogether is forEach for a function that sets a variable in setterOf its target. A running loop gets
+// all these sets between the same two rounds.
+func (r *run) forEachTogether(targets []string, do func(i int) error) error {
+	defer r.setters.Clear()
+	err := r.conn.View(targets...).Together(r.wait, func(_ context.Context, n *tasks.Namespace) error {
+		r.setters.Store(n.Name(), n)
+		return do(slices.Index(targets, n.Name()))
+	})
+	failed, ok := errors.AsType[*tasks.ViewError](err)
+	if !ok {
+		return err
+	}
+	errs := map[string]error{}
+	for _, f := range failed.Failed {
+		errs[f.Namespace] = f.Err
+	}
+	return r.forEach(targets, func(i int) error { return errs[targets[i]] })
+}
+
+// setterOf returns the namespace through which a magic sets a variable.
+func (r *run) setterOf(name string) *tasks.Namespace {
+	if n, ok := r.setters.Load(name); ok {
+		return n.(*tasks.Namespace)
+	}
+	return r.conn.Namespace(name)
 }
 
 // showLabelled shows the output and the value of a task after the label of its namespace.

@@ -40,3 +40,20 @@ func TestLoopOfANotebook(t *testing.T) {
 
 	c.run("dt, speeds := 1, []int{2}\n%push dt speeds", "creates the namespace speeds", `"%push dt lo{0..1}" and "%push speeds"`)
 }
+
+func TestNotebookSteersALoop(t *testing.T) {
+	tier.Gate(t)
+	c := open(t)
+	c.run("%%px st{0..3}\nimport \"farm\"\ncoins, rate, last, since := 100, 0, 0, 0\nfunc Take(n int) { coins += n }")
+	c.run("%%px --detach --rounds 1000000000 --store-every 1ms --id ring\nnames, me := farm.Group()\n" +
+		"if rate != last { last, since = rate, farm.Round() }\nif rate > 3 { farm.VoteToStop() }\ncoins -= 10\n_ = farm.Send(names[(me+1)%4], \"Take\", 10)")
+	c.run("rate := 0")
+	for range 3 {
+		c.run("rate++\n%push rate st{0..3}")
+		c.run("%pull all = coins")
+		c.run("all[0] + all[1] + all[2] + all[3]", "400")
+		c.run("%pull rounds = since")
+		c.run("rounds[0] == rounds[1] && rounds[1] == rounds[2] && rounds[2] == rounds[3]", "true")
+	}
+	c.run("rate++\n%push rate st{0..3}")
+}

@@ -21,15 +21,18 @@ const variablePrefix = "v/"
 // scope has the Go types of a namespace.
 type scope struct {
 	namespace    string
-	items        namespace.Items // before the cell of scopeAfter
+	stored       *tasks.Namespace // fetch reads there
+	items        namespace.Items  // before the cell of scopeAfter
 	pkg          *types.Package
 	imports      map[string]string // the path for each local name
 	declarations map[string]string // the source for each name
 }
 
 // items returns the stored items of a namespace. A namespace that does not exist has none.
-func (r *run) items(name string) (namespace.Items, error) {
-	items, err := r.conn.Namespace(name).Items(r.work)
+func (r *run) items(name string) (namespace.Items, error) { return r.itemsIn(r.conn.Namespace(name)) }
+
+func (r *run) itemsIn(n *tasks.Namespace) (namespace.Items, error) {
+	items, err := n.Items(r.work)
 	if errors.Is(err, tasks.ErrNotFound) {
 		return nil, nil
 	}
@@ -40,7 +43,11 @@ func (r *run) scope(name string) (*scope, error) { return r.scopeAfter(name, "")
 
 // scopeAfter returns the scope that a namespace would have after a cell.
 func (r *run) scopeAfter(name, cell string) (*scope, error) {
-	items, err := r.items(name)
+	return r.scopeIn(r.conn.Namespace(name), cell)
+}
+
+func (r *run) scopeIn(n *tasks.Namespace, cell string) (*scope, error) {
+	items, err := r.itemsIn(n)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +55,7 @@ func (r *run) scopeAfter(name, cell string) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &scope{namespace: name, items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
+	s := &scope{namespace: n.Name(), stored: n, items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
 	for _, d := range unit.Env.Decls {
 		s.declarations[d.Key] = d.Source
 	}
@@ -63,7 +70,7 @@ func (r *run) fetch(s *scope, variables ...string) (err error) {
 			variables = append(variables, owner)
 		}
 	}
-	s.items, err = r.conn.Namespace(s.namespace).ItemsWith(r.work, variables...)
+	s.items, err = s.stored.ItemsWith(r.work, variables...)
 	return err
 }
 

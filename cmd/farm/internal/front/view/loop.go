@@ -42,6 +42,7 @@ type LoopJSON struct {
 	ValueRound     int             `json:"value_round,omitempty" about:"round of that value"`
 	Series         []LoopPointJSON `json:"series,omitempty" about:"that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"`
 	Warnings       []string        `json:"warnings,omitempty" about:"first occurrence of each warning of its tasks"`
+	Steering       []string        `json:"steering,omitempty" about:"last 8 changes by other work while the loop ran, each with its round"`
 	FileBytes      int64           `json:"file_bytes,omitempty" about:"size of the created files that the farm keeps"`
 	FilesLostRound int             `json:"files_lost_round,omitempty" about:"files of the rounds up to this one can be missing"`
 	OutputBytes    int64           `json:"output_bytes,omitempty" about:"space that the farm uses for its output"`
@@ -113,8 +114,8 @@ func LoopSummary(l *tasks.Loop) string {
 	return fmt.Sprintf("loop %s runs round %d of %d", l.ID, l.Done+1, l.Rounds)
 }
 
-// LoopWarning returns one line for a user who runs other code in the namespaces of a running or failed
-// loop, or "". Like MessageWarning, it fails only if the farm does not answer.
+// LoopWarning returns one line for a user who runs other code in the namespaces of a failed loop, or
+// of one that does not let the code wait for the end of a round, or "". Like MessageWarning, it fails only if the farm does not answer.
 //
 // id is the ID of the other code, and can be empty. Code that has already succeeded with that ID gets
 // no warning, because farm skips it. That happens to the setup of a script that starts again.
@@ -129,7 +130,7 @@ func LoopWarning(ctx context.Context, c *tasks.Client, id string, names []string
 		return found
 	}
 	for _, l := range loops {
-		if l.State != tasks.Cancelled && slices.ContainsFunc(l.Namespaces, isNamed) {
+		if l.State != tasks.Cancelled && !l.Steerable && slices.ContainsFunc(l.Namespaces, isNamed) {
 			if hasRun(ctx, c, id, len(names)) {
 				return "", nil
 			}

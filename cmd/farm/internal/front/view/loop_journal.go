@@ -31,7 +31,7 @@ func (j *LoopJSON) addJournal(l *tasks.Loop) {
 	} else {
 		j.ValueShown = l.Value
 	}
-	j.ValueRound, j.Warnings = l.ValueRound, l.RoundWarnings
+	j.ValueRound, j.Warnings, j.Steering = l.ValueRound, l.RoundWarnings, l.Steering
 	j.FileBytes, j.FilesLostRound, j.OutputBytes = l.FileBytes, l.FilesLostRound, l.OutputBytes
 }
 

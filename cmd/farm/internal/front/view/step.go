@@ -106,8 +106,8 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 	if errors.Is(err, tasks.ErrUnavailable) {
 		return "", err
 	}
-	if len(m.Loops) > 0 {
-		return remark.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""), nil
+	if len(m.HalfRounds) > 0 {
+		return remark.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""), nil
 	}
 	var facts []string
 	if m.Cells > 0 {

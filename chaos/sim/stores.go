@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"time"
+
+	"farm/scheduler"
+)
+
+// This file has the leader that lets loops store before a command or the stop of a node, like package replica.
+
+// Times as in package store.
+const (
+	storePatience     = time.Duration(scheduler.DefaultDrainTimeout)
+	storeRequestEvery = time.Duration(scheduler.StoreHold) / 6
+	storePoll         = 10 * time.Millisecond
+)
+
+// afterStores calls a function when the loops that a command concerns have stored, or after a deadline.
+// nil stands for the stop of a node.
+func (n *node) afterStores(cmd scheduler.Command, deadline time.Duration, then func()) {
+	need := n.storesBefore(cmd)
+	if len(need.Loops) == 0 || n.w.now >= deadline {
+		then()
+		return
+	}
+	n.propose(&scheduler.StoreLoops{Loops: need.Loops}, func(_ scheduler.Result, err error) {
+		if err != nil {
+			then()
+			return
+		}
+		n.awaitStores(cmd, n.w.now+storeRequestEvery, func() { n.afterStores(cmd, deadline, then) }, then)
+	})
+}
+
+// awaitStores calls then after the stores, or repeat if they take longer than until.
+func (n *node) awaitStores(cmd scheduler.Command, until time.Duration, repeat, then func()) {
+	switch {
+	case n.storesBefore(cmd).Awaited == "":
+		then()
+	case n.w.now >= until:
+		repeat()
+	default:
+		n.after(storePoll, func() { n.awaitStores(cmd, until, repeat, then) })
+	}
+}
+
+func (n *node) storesBefore(cmd scheduler.Command) (need scheduler.NeededStores) {
+	cmd, _ = withoutToken(cmd)
+	n.machine.View(func(s *scheduler.State) { need = s.StoresBefore(cmd) })
+	return need
+}
+
+// runsNoCode reports whether a task only reports what a member of a loop has done. Such a task passes its queue.
+func (c *checker) runsNoCode(id string) bool {
+	d := c.state.DraftOf(c.state.Task(id))
+	return c.state.Level >= scheduler.RequestedStores && (d.Stores || d.ReportsSprint != 0)
+}
