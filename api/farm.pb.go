@@ -17258,11 +17258,12 @@ type StepPlace struct {
 	// In a stretch of a loop, the changes of a namespace stay on its holder as a draft, and reports have no items.
 	Stretch uint64 `protobuf:"varint,30,opt,name=stretch,proto3" json:"stretch,omitempty"` // no other stretch has this number; 0: the task reports its changes as usual
 	// Number of the stretch's tasks before this one in the namespace. With 0, a draft begins from the committed items.
-	Draft         uint64 `protobuf:"varint,31,opt,name=draft,proto3" json:"draft,omitempty"`
-	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                                    // the task runs no code, and reports all changes of the draft
-	FallsBack     bool   `protobuf:"varint,37,opt,name=falls_back,json=fallsBack,proto3" json:"falls_back,omitempty"`             // the loop heeds Complete.undraftable, and a draft goes on, empty, after a removal
-	MayRepeat     bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`             // the loop has stretches, so a killed process is no failure, also outside a stretch
-	SurvivesDrain bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"` // the loop stores the draft if its holder drains
+	Draft              uint64 `protobuf:"varint,31,opt,name=draft,proto3" json:"draft,omitempty"`
+	Stores             bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"`                                                     // the task runs no code, and reports all changes of the draft
+	FallsBack          bool   `protobuf:"varint,37,opt,name=falls_back,json=fallsBack,proto3" json:"falls_back,omitempty"`                              // the loop heeds Complete.undraftable, and a draft goes on, empty, after a removal
+	HasDefaultInterval bool   `protobuf:"varint,38,opt,name=has_default_interval,json=hasDefaultInterval,proto3" json:"has_default_interval,omitempty"` // only with falls_back: no command has set the time between two stores
+	MayRepeat          bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`                              // the loop has stretches, so a killed process is no failure, also outside a stretch
+	SurvivesDrain      bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"`                  // the loop stores the draft if its holder drains
 	// In a sprint, rounds of a stretch run without tasks. These fields have its number, which no other sprint has.
 	// Such a task runs no code, and counts for its draft.
 	OpensSprint   uint64 `protobuf:"varint,35,opt,name=opens_sprint,json=opensSprint,proto3" json:"opens_sprint,omitempty"`       // the task is the pattern of the calls of its member, from this round on
@@ -17353,6 +17354,13 @@ func (x *StepPlace) GetStores() bool {
 func (x *StepPlace) GetFallsBack() bool {
 	if x != nil {
 		return x.FallsBack
+	}
+	return false
+}
+
+func (x *StepPlace) GetHasDefaultInterval() bool {
+	if x != nil {
+		return x.HasDefaultInterval
 	}
 	return false
 }
@@ -22549,7 +22557,7 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\bR\x11mayKeepLargeFiles\x12\"\n" +
 	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\"\xe9\x02\n" +
+	"knowsSteps\"\x9b\x03\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -22560,7 +22568,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05draft\x18\x1f \x01(\x04R\x05draft\x12\x16\n" +
 	"\x06stores\x18  \x01(\bR\x06stores\x12\x1d\n" +
 	"\n" +
-	"falls_back\x18% \x01(\bR\tfallsBack\x12\x1d\n" +
+	"falls_back\x18% \x01(\bR\tfallsBack\x120\n" +
+	"\x14has_default_interval\x18& \x01(\bR\x12hasDefaultInterval\x12\x1d\n" +
 	"\n" +
 	"may_repeat\x18! \x01(\bR\tmayRepeat\x12%\n" +
 	"\x0esurvives_drain\x18\" \x01(\bR\rsurvivesDrain\x12!\n" +

@@ -32,10 +32,12 @@ func (h *history) submitBelowLoop(id string) bool {
 type seatWatch struct {
 	ran  map[string]int64 // when each loop last had a running task, or no seats
 	idle map[string]int64 // the first entry in which a review must have seen that it has none
+
+	hadNoTask map[string]bool // at the last event; a review precedes the end of a pause in the same entry
 }
 
 func newSeatWatch() *seatWatch {
-	return &seatWatch{ran: map[string]int64{}, idle: map[string]int64{}}
+	return &seatWatch{ran: map[string]int64{}, idle: map[string]int64{}, hadNoTask: map[string]bool{}}
 }
 
 func (u *seatWatch) follow(h *history, e *event) {
@@ -48,7 +50,8 @@ func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	keeps := KeptSlots(h.s, x.ID) > 0
 	isOwn := func(t *TaskRecord) bool { return StepOf(t) == x.ID }
 	hasNoTask := x.Cells+x.Messages == 0 // it sprints, or the next portion of its parts is due
-	goesOnWithoutTask := hasNoTask && !sprintsOnSilentWorker(h, x.ID)
+	goesOnWithoutTask := (hasNoTask || u.hadNoTask[x.ID]) && !sprintsOnSilentWorker(h, x.ID)
+	u.hadNoTask[x.ID] = hasNoTask
 	_, isKnown := u.ran[x.ID] // the watch begins anew at an upgrade or a restore
 	switch now := h.s.Clock; {
 	case keeps && x.State == Running && HoldsAnchors(h.s, x.ID):

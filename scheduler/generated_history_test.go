@@ -77,6 +77,7 @@ func newPromises() []promise {
 	return []promise{
 		newLedger(), newMail(), inputOrder{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(),
 		jobFailures{}, exactModel{}, &markWatch{loops: map[string]*watchedLoop{}}, newCautionWatch(),
+		newSteeringWatch(), leftovers{},
 	}
 }
 
@@ -103,6 +104,10 @@ func newHistory(p *plan, level uint64) *history {
 
 func (h *history) play() *history {
 	h.guard(func() {
+		if h.plan.script != nil {
+			h.plan.script(h)
+			return
+		}
 		h.begin()
 		for _, m := range h.plan.moves {
 			h.act(m)
@@ -345,10 +350,15 @@ func (h *history) wait(nanoseconds int64) bool {
 	return true
 }
 
+func (h *history) isPortionDue() bool {
+	at := h.s.NextDeadline()
+	return at != 0 && at <= h.s.Clock
+}
+
 // catchUp adds entries until no portion is pending.
 func (h *history) catchUp() {
 	const maxEntries = 2000
-	for i := 0; h.s.NextDeadline() != 0 && h.s.NextDeadline() <= h.s.Clock; i++ {
+	for i := 0; h.isPortionDue(); i++ {
 		if i == maxEntries {
 			h.abort(endless, "it still asks for entries")
 		}

@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 // openLevel has all in which the open level differs from the level of the last release. A release
 // empties it.
 var openLevel = levelChange{
+	newFeatures: []string{cutRound, requestStores, setGroup},
 	intended: []intendedDifference{{
 		reason:     "a message with the ID of a part does not pass for that part",
 		transcript: "namesakes",
@@ -17,7 +19,7 @@ var openLevel = levelChange{
 		occurs:     takesIDOfAPart,
 	}, {
 		reason:     "a loop has stretches by default, and keeps their rounds until they are stored",
-		transcript: "loops",
+		transcript: "defaultstretches",
 		needs:      "loop, run rounds, " + defaultInterval,
 		occurs:     opensLoopWithStretches,
 	}, {
@@ -27,11 +29,40 @@ var openLevel = levelChange{
 		occurs:     stopsWithoutWorker,
 	}, {
 		reason:     "a loop books no more than its share while other work waits",
-		transcript: "footholds",
-		needs:      "loop, run rounds, submit, resources, map",
+		transcript: "shares",
+		needs:      "loop, run rounds, resources, map, short attempt",
 		occurs:     waitsBesideALoop,
+	}, {
+		reason:     "other work sees and changes the group of a running loop only between two rounds",
+		transcript: "steering",
+		needs:      "loop, step, set, fork",
+		occurs:     meetsRunningLoop,
 	}},
-	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds"},
+	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds", "step in a loop"},
+}
+
+// meetsRunningLoop reports whether other work uses the group of a loop that runs, or could notice the copies for its readers.
+func meetsRunningLoop(h *history, e *event) bool {
+	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
+		isMember := func(name string) bool { return slices.Contains(x.Group, name) }
+		isOtherWork := func(t *TaskRecord) bool { return StepOf(t) != x.ID && slices.ContainsFunc(t.Namespaces(), isMember) }
+		if x.State != Running {
+			return false
+		}
+		if c, reports := e.command.(*Complete); reports && h.s.Memory().Max == MemoryForSmallPortions {
+			if len(c.Delta.Put) > 0 && strings.HasPrefix(c.Task, x.ID+"/") { // the copies for readers can fill the entry
+				return true
+			}
+		}
+		if c, submits := e.command.(*Submit); submits {
+			isOriginal := func(name string) bool { return c.Kind == Fork && bytes.Equal(c.Body, ForkBody(name)) }
+			t := h.s.Task(c.ID)
+			if isMember(c.Namespace) || slices.ContainsFunc(x.Group, isOriginal) || (t != nil && isOtherWork(t)) {
+				return true
+			}
+		}
+		return slices.ContainsFunc(h.live(), isOtherWork)
+	})
 }
 
 // waitsBesideALoop reports whether other work waits for a worker while a loop keeps slots.

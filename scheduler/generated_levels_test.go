@@ -191,11 +191,11 @@ func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
 	}
 }
 
-// find returns a comparison that has an intended difference, or nil.
+// find returns a comparison that has an intended difference, and no other reason to differ, or nil.
 func (change *levelChange) find(t *testing.T, d intendedDifference) *comparison {
 	t.Helper()
 	for seed := range uint64(maxSearched) {
-		if c := change.check(t, newPlanAbout(d.subject(), seed)); len(c.differences) > 0 && slices.Contains(c.reasons, d.reason) {
+		if c := change.check(t, newPlanAbout(d.subject(), seed)); len(c.differences) > 0 && slices.Equal(c.reasons, []string{d.reason}) {
 			return c
 		}
 	}

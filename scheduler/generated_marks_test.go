@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"slices"
+	"strings"
 
 	. "farm/scheduler"
 )
@@ -116,7 +117,11 @@ func (l *watchedLoop) checkChange(h *history, e *event, id, namespace string) {
 	if !isSet || h.s.History(namespace)[0].Task != c.ID || !slices.Contains(h.s.LoopsIn(namespace, nil), id) {
 		return
 	}
-	if x := h.s.StepDetails(id, nil); x.Changes == "" && x.Done > 0 {
+	isSteering := func(entry JournalEntry) bool { return strings.Contains(entry.Text, "a set has changed") }
+	x := h.s.StepDetails(id, nil)
+	isNamed := x.Changes != "" || slices.ContainsFunc(h.s.Journal(id, nil, JournalQuery{}).Warnings, isSteering)
+	mayFollow := h.s.Membership(namespace).Loop == id || x.State == Failed // its journal can wait for a portion
+	if !isNamed && x.Done > 0 && !(mayFollow && h.isPortionDue()) {
 		h.fail(silentChange, "loop %s says nothing of the set %s in %s", id, c.ID, namespace)
 	}
 }

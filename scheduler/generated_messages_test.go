@@ -31,6 +31,7 @@ type message struct {
 	step         string // the plain step whose part has sent it, or empty
 	mark         string // see sentMark; empty once somebody has given the message up
 
+	isRequest bool   // its sender hears of its cancellation
 	inOrder   bool   // it is live, and nothing of its own lets it leave its place
 	ended     int64  // when it has failed or was cancelled, or 0
 	stalledIn string // see followLoopFailure: the beginning of the origins in its loop, or empty
@@ -95,6 +96,8 @@ func (m *mail) followStep(h *history, c *ChangeStep) {
 	switch c.Change {
 	case SkipMessage:
 		m.giveUp(func(k *message) bool { return k.id == c.ID })
+	case StopStep, CutRound:
+		m.giveUp(func(k *message) bool { return k.isRequest && strings.HasPrefix(k.origin, c.ID+"/r") })
 	case RemoveStep:
 		m.giveUp(func(k *message) bool { return strings.HasPrefix(k.origin, c.ID+"/r") })
 	case UndoStep:
@@ -144,6 +147,9 @@ func (m *mail) add(t *TaskRecord, asked *Submit, sender *TaskRecord, report *Com
 		k.origin = ""
 	}
 	k.inOrder = asked.Delay == 0 && asked.Options.At == 0 && asked.Options.Sharing == nil
+	k.isRequest = slices.ContainsFunc(report.Submits, func(c *Submit) bool {
+		return slices.Contains(report.Replies, c.ID) && slices.Contains(c.Options.After, t.ID)
+	})
 	if sender.Parent == "" {
 		k.step = m.parts[sender.ID]
 	}
@@ -264,13 +270,20 @@ func areOfTwoLoops(a, b *message) bool {
 	return isOfLoop && alsoOfLoop && first != second
 }
 
+// failsItsLoop reports whether a cancelled message waits for the repair of its loop, as after a cut.
+func failsItsLoop(h *history, t *TaskRecord) bool {
+	x := h.s.StepInfo(StepOf(t), nil)
+	return x != nil && x.Rounds > 0 && x.Failures > 0
+}
+
 // isSettled checks a message that has failed or was cancelled, and reports whether it needs no
 // further checks. A failed message is not lost, because the user sees it and can retry it.
 func (k *message) isSettled(h *history) bool {
 	if k.mark == "" || h.s.Clock > k.ended+day {
 		return true
 	}
-	if t := h.s.Task(k.id); k.undo != "" || (t != nil && t.State != Cancelled) {
+	t := h.s.Task(k.id)
+	if k.undo != "" || (t != nil && (t.State != Cancelled || failsItsLoop(h, t))) {
 		return false
 	}
 	if value, _ := h.s.Item(k.from, k.mark); value != nil {

@@ -35,6 +35,8 @@ type plan struct {
 	subject *subject
 	moves   []move
 	off     []string // further features that it lacks
+
+	script func(*history) // plays the moves with another beginning and end, or is nil
 }
 
 type move struct {

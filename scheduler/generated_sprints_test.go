@@ -129,8 +129,10 @@ func (h *history) openingOfModel() *OpenStep {
 	return c
 }
 
-func (h *history) storedHash(position int) (hash uint64) {
-	value, _ := h.s.Item(modelGroup[position], modelItem)
+func (h *history) storedHash(position int) uint64 { return hashIn(h.s, position) }
+
+func hashIn(s *State, position int) (hash uint64) {
+	value, _ := s.Item(modelGroup[position], modelItem)
 	_, _ = fmt.Sscan(string(value), &hash) // a new member has none
 	return hash
 }

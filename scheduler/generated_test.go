@@ -20,6 +20,7 @@ import (
 //	services, access, operation
 //	stretches                  loops that store now and then, with their promises
 //	sprints                    the leader that runs their rounds, and a loop whose result is known
+//	steering                   changes, cuts and readers of a loop that runs
 //	marks                      what a loop tells a script that starts again
 //	cautions                   the facts that follow the failure of a task
 //	ends                       workers that leave or join during such loops
@@ -40,7 +41,7 @@ import (
 
 // subjects has all actions. Each history concentrates on one subject.
 var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &stretchSubject,
-	&serviceSubject, &accessSubject, &workerSubject, &operationSubject}
+	&steeringSubject, &serviceSubject, &accessSubject, &workerSubject, &operationSubject}
 
 // maxSearched is the number of fixed seeds among which a test must find the cases that it needs.
 const maxSearched = 1000

@@ -37,6 +37,8 @@ const (
 	reviewSpacing = second / 100_000
 	// footholdPatience lets a foothold outlast a short task of others, such as a cell that looks at a member.
 	footholdPatience = 3 * second
+	// pauseWithSlots is the time for which a loop counts as running while it pauses for other work in its group.
+	pauseWithSlots = 30 * second
 )
 
 // foothold is the stored part of a loop's claim to workers. It is zero below the level keptSeats.

@@ -88,6 +88,8 @@ func (f *footholds) survey(x *stepRecord, at moment) *division {
 		d.sites = append(d.sites, site)
 		seated += site.members
 	}
+	isInEarlyPause := x.isPausing() && at.now < x.steering.pause.began+pauseWithSlots
+	d.runs = d.runs || isInEarlyPause
 	d.strayed = x.stretch.isOpen() && seated < len(x.group)
 	return d
 }

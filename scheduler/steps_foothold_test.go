@@ -393,7 +393,7 @@ func TestWaitingLoopGivesItsSlotsAway(t *testing.T) {
 	f.run(second / 2)
 	f.wantState("other", Running)
 	f.wantRunning("map", 0)
-	f.run(footholdPatience + second/2)
+	f.run(pauseWithSlots + footholdPatience + second/2)
 	f.wantKept(0)
 	f.wantRunning("map", 3)
 }
@@ -427,6 +427,17 @@ func TestLoopThatWaitsForASilentWorkerGivesItsSlotsAway(t *testing.T) {
 		f.wantKept(4)
 		f.wantRounds(20)
 		f.wantNoLoss()
+	})
+}
+
+func TestFootholdOutlastsALongPause(t *testing.T) {
+	forEachLoop(t, func(t *testing.T, x simulation) {
+		f := beginLoop(t, x)
+		f.openMap(8, hour, -2, nil)
+		f.submitTaking(2*steerPatience, &Submit{ID: "analysis", Namespace: "l-0"})
+		f.run(2*steerPatience + second)
+		f.wantState("analysis", Succeeded)
+		f.wantRunning("map", 0)
 	})
 }
 
@@ -528,7 +539,7 @@ func TestLongTasksNeedNoEventForAReview(t *testing.T) {
 	f.run(second)
 	f.submitTaking(hour, &Submit{ID: "long", Namespace: "l-0"})
 	f.openMap(2, hour, -1, nil)
-	f.run(footholdPatience + second)
+	f.run(pauseWithSlots + footholdPatience + second)
 	f.wantRunning("map", 1)
 }
 

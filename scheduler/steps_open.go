@@ -233,8 +233,8 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 		return refuse(Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", x.id)
 	case !isSame && (!c.Resume || !isStill):
 		return refuse(Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", x.id)
-	case c.Rounds < x.round:
-		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
+	case c.Rounds < x.reachedRound(s.Level):
+		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.reachedRound(s.Level), c.Rounds)
 	}
 	hasEnded := x.agreed || (x.hasSucceeded() && c.Rounds == x.rounds)
 	if r := s.steps.variablesAllowRepeat(x, hasEnded, &s.namespaces, s.Level); r.Code != OK {

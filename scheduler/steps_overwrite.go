@@ -21,7 +21,7 @@ import (
 //	given all of them their content before round 1     is refused, if a setup has run again (steps_setups.go)
 //	put back the values that the loop had left         continues
 //
-// From the level steeredLoops on, the mark of a running loop follows only a repeated setup.
+// From the level steeredLoops on, the mark of a running or failed loop follows only a repeated setup.
 //
 // A loop that still runs builds on a reset value at once. So the reset counts until other work
 // changes the variable again, or until a command has continued the loop in spite of the warning.
@@ -85,7 +85,10 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 		if k := t.link(); k != nil && k.serial == m.serial {
 			continue
 		}
-		if x := s.steps.steered[n.Name]; x.isSteerable() && x.serial == m.serial && m.isSteeredBy(t, c) {
+		x := s.steps.steered[n.Name]
+		isSteering := x != nil && x.serial == m.serial && m.isSteeredBy(t, c)
+		isOwnTimer := s.Level >= steeredLoops && strings.HasPrefix(t.Parent, m.id+"/")
+		if isSteering || isOwnTimer {
 			continue
 		}
 		hasChanged = s.namespaces.markOtherWork(m, n, t, c, s.Order) || hasChanged
@@ -98,7 +101,7 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	}
 }
 
-// isSteeredBy reports whether a change in a running loop is meant for its later rounds. The journal has such
+// isSteeredBy reports whether a change in a running or failed loop is meant for its later rounds. The journal has such
 // a change, and the mark does not. Only the setup of a script that starts again is no steering.
 func (m *loopMark) isSteeredBy(t *TaskRecord, c *Delta) bool {
 	repeatsSetup := func(v markedVariable) bool {

@@ -86,7 +86,7 @@ const examinedOfRound = 1000
 // elsewhere, such as the subtask for a handler that no worker has.
 func (s *State) nextTasksOf(x *stepRecord) (list []*TaskRecord) {
 	for _, name := range x.group {
-		if t := s.Head(name); s.steps.of(t) == x {
+		if t := s.Head(name); s.steps.of(t) == x || (t != nil && x.isPausing()) {
 			list = append(list, t)
 		}
 	}

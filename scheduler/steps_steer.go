@@ -77,6 +77,10 @@ func (x *stepRecord) isSteerable() bool {
 	return x != nil && x.steering.phase != unsteered && !(x.steering.phase == standingStill && x.needsRepair())
 }
 
+// postponesSteering reports whether other work must wait for further rounds. A loop that catches up repeats
+// rounds that its user has seen, and a change there would alter the past.
+func (x *stepRecord) postponesSteering() bool { return x.steering.phase == inRound && x.isCatchingUp() }
+
 // showsWholeRounds reports whether the readers of a loop's group see the end of a round. In a round that
 // stands, they must see the work with which they try to make it continue.
 func (x *stepRecord) showsWholeRounds() bool {
@@ -245,13 +249,25 @@ func (g *groupGate) review(x *stepRecord, isSettled bool, at moment) {
 		g.release(x, at)
 	case x.steering.phase == unsteered:
 		g.steer(x, at.level)
-	case x.isPausing() || !isSettled:
+	case x.isPausing():
+	case !isSettled:
+		g.closeIfRunning(x)
 	case x.round == x.done:
 		g.showPresent(x, at)
 		g.reviewRound(x, at.now)
 	default:
 		g.steps.journalChanges(x, at.level)
 		g.reviewRound(x, at.now)
+	}
+}
+
+// closeIfRunning closes the gate of a round that has continued. Only a settled loop can tell that its round stands.
+func (g *groupGate) closeIfRunning(x *stepRecord) {
+	if x.steering.phase != standingStill {
+		return
+	}
+	if g.findLine(x, func(t *TaskRecord) bool { return g.steps.of(t) == x }) {
+		x.steering.phase, x.steering.opensAt = inRound, 0
 	}
 }
 

@@ -117,6 +117,9 @@ func (g *groupGate) betweenRounds(x *stepRecord, order uint64, isInforming bool,
 	}
 	g.showPresent(x, at)
 	h.phase, h.opensAt = inRound, 0
+	if x.postponesSteering() {
+		return true, nil
+	}
 	w := g.survey(x, at.now)
 	switch {
 	case len(w.abandoned) > 0: // the loop looks again when they are gone

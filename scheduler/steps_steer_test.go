@@ -279,6 +279,18 @@ func TestFailedLoopShowsItsRepair(t *testing.T) {
 	s.wantRounds(Succeeded, 9)
 }
 
+func TestResumedRoundClosesItsGateInABusyEntry(t *testing.T) {
+	s := newStretchSceneOfLevel(t, steeredLoops)
+	s.do(ordinaryRounds(9, false))
+	s.failInRound(3)
+	s.runToEnd()
+	s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+	s.state.Step(ordinaryRounds(9, true)) // the new part uses up the portion
+	d := Delta{Put: []Item{{Key: "v/rate", Value: []byte("2")}}}
+	s.state.Step(&Submit{ID: "set", Namespace: "c0", Kind: Patch, Body: d.Encode()})
+	s.wantState("set", Queued)
+}
+
 func TestSetReachesARoundThatWaitsForIt(t *testing.T) {
 	for name, imports := range map[string][]string{"in the group": nil, "perhaps elsewhere": {"switch"}} {
 		t.Run(name, func(t *testing.T) {

@@ -38,15 +38,11 @@ func (x *stepRecord) orderCut(at int64) {
 	}
 }
 
-// stop lets a loop begin no further round. A repeated stop must not keep it from catching up after a cut.
+// stop lets a loop begin no new round. It still catches up, because those rounds had finished.
 func (x *stepRecord) stop() {
-	isRepeated := x.stopping
 	x.stopping = true
 	if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first part
 		x.round, x.refusal, x.refused = x.done, "", false
-	}
-	if !isRepeated {
-		x.shortenCatchUp()
 	}
 }
 

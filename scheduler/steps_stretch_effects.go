@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"farm/internal/wire"
 )
@@ -150,6 +151,7 @@ func (s *State) decideStore(x *stepRecord) {
 //
 // A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such code
 // (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to itself too late.
+// The calls of a sprint are no tasks, so no subtask can depend on them.
 func (d *draftHolders) outgrowsStretch(x *stepRecord, t *TaskRecord, c *Complete, n *NamespaceRecord) bool {
 	switch {
 	case c.Status == Blocked, c.Status == Incomplete:
@@ -158,6 +160,8 @@ func (d *draftHolders) outgrowsStretch(x *stepRecord, t *TaskRecord, c *Complete
 		return c.Undraftable
 	case c.Status != Success:
 		return false
+	case x.reportsSprint(t) && x.dependsOnCall(c.Submits):
+		return true
 	case !c.Removes:
 		return x.stretch.withheld.bytes > maxWithheldBytes && len(c.Submits) > 0
 	}
@@ -165,4 +169,17 @@ func (d *draftHolders) outgrowsStretch(x *stepRecord, t *TaskRecord, c *Complete
 	isWaveAdmitted := next == nil || next.link().wave > x.wave
 	meetsOwnMessage := c.Undraftable || !isWaveAdmitted || slices.ContainsFunc(n.tasks[1:], (*TaskRecord).isOwnMessage)
 	return meetsOwnMessage || !d.workers.get(t.Worker).knowsFallbacks()
+}
+
+// dependsOnCall reports whether one of the subtasks in a report depends on a task of the loop that is not among them.
+func (x *stepRecord) dependsOnCall(subtasks []*Submit) bool {
+	isEarlier := map[string]bool{}
+	isCall := func(id string) bool { return strings.HasPrefix(id, x.id+"/") && !isEarlier[id] }
+	for _, c := range subtasks {
+		if c.Options != nil && slices.ContainsFunc(c.Options.Timing.After, isCall) {
+			return true
+		}
+		isEarlier[c.ID] = true
+	}
+	return false
 }

@@ -119,6 +119,18 @@ func TestRemovalCommitsWithItsRound(t *testing.T) {
 	s.wantLog("c1", logAfter(5))
 }
 
+func TestSubtaskDependsOnACallOfASprint(t *testing.T) {
+	x := &stepRecord{id: "l"}
+	after := func(id string) *Submit {
+		return &Submit{ID: "l/r1-0-p/2", Options: &TaskOptions{Timing: Timing{After: []string{id}}}}
+	}
+	for id, want := range map[string]bool{"l/r1-0-p": true, "l/r1-0-p/1": false, "outside": false} {
+		if got := x.dependsOnCall([]*Submit{{ID: "l/r1-0-p/1"}, after(id)}); got != want {
+			t.Errorf("%s is a call: %t", id, got)
+		}
+	}
+}
+
 func TestRoundThatNoStretchCanKeepIsAnOrdinaryOne(t *testing.T) {
 	for name, change := range map[string]func(*Complete){
 		"a wait":                        func(c *Complete) { c.Status = Blocked },

@@ -49,6 +49,14 @@ func (c *catchUp) restUntil(round uint64) { c.ordinaryUntil = max(c.ordinaryUnti
 
 func (x *stepRecord) isCatchingUp() bool { return x.stretch.catchUp.last > x.done }
 
+// reachedRound returns the newest round that a loop has begun, even if it has gone back to catch up.
+func (x *stepRecord) reachedRound(level uint64) uint64 {
+	if level >= defaultStretches && x.failed > 0 {
+		return max(x.round, x.stretch.failedRound)
+	}
+	return max(x.round, x.stretch.catchUp.last)
+}
+
 // defersFailure reports whether a loop catches up before its failure counts.
 func (x *stepRecord) defersFailure() bool {
 	return x.isCatchingUp() && x.stretch.failedRound != 0 && x.failed == 1
@@ -61,12 +69,6 @@ func (x *stepRecord) lastOfStretch() uint64 {
 	}
 	c := &x.stretch.catchUp
 	return min(x.rounds, x.done+max((c.last-x.done)>>c.setbacks, 1))
-}
-
-// shortenCatchUp lets a loop that catches up end with its present round.
-func (x *stepRecord) shortenCatchUp() {
-	c := &x.stretch.catchUp
-	c.last = min(c.last, x.round)
 }
 
 // catchUpToRound plans the rounds after the end of a stretch whose present round is spoilt. That round and

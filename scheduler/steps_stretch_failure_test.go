@@ -82,12 +82,12 @@ func TestStopBeforeAFailureCostsNoRound(t *testing.T) {
 	s.wantFailedAfter(16, s.failInRound(17))
 }
 
-func TestStopEndsTheCatchingUp(t *testing.T) {
+func TestStoppedLoopCatchesUp(t *testing.T) {
 	s := failingLoop(t, 0, 17)
 	failed := s.failInRound(17)
 	s.runToRound(6)
 	s.do(&ChangeStep{ID: "l", Change: StopStep})
-	s.wantFailedAfter(6, failed)
+	s.wantFailedAfter(16, failed)
 }
 
 func TestFailureInAStretchUsesOneRetry(t *testing.T) {
@@ -130,4 +130,40 @@ func TestMessageOfADroppedStretchCanBeSkipped(t *testing.T) {
 	s.do(asFailure(s.reportIn(message.Namespace)))
 	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
 	s.wantLog(message.Namespace, logAfter(3)+" 4")
+}
+
+func TestLoopCannotEndBeforeItsFailure(t *testing.T) {
+	s := failingLoop(t, 0, 17)
+	failed := s.failInRound(17)
+	s.runToRound(6)
+	s.refused(loopOf(16, false), Conflict, "has reached round 17")
+	s.wantFailedAfter(16, failed)
+	s.refused(loopOf(16, true), Conflict, "has reached round 17")
+}
+
+func TestSteeringChangesNoRoundThatALoopRepeats(t *testing.T) {
+	for _, setsInRound := range []uint64{17, 6} {
+		s := failingLoop(t, 0, 17)
+		var failed *TaskRecord
+		if setsInRound < 17 {
+			failed = s.failInRound(17)
+			s.runToRound(setsInRound)
+		}
+		d := Delta{Put: []Item{{Key: "v/log", Value: []byte("set")}}}
+		s.do(&Submit{ID: "set", Namespace: "c0", Kind: Patch, Body: d.Encode()})
+		if failed == nil {
+			failed = s.failInRound(17)
+		}
+		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+		if x := s.loop(); x.Done != 16 {
+			t.Fatalf("the loop has stored round %d, want 16", x.Done)
+		}
+		s.runToEnd()
+		s.wantState(failed.ID, Failed)
+		s.wantLog("c0", "set")
+		s.wantSteering("before round 17, a set has changed log in c0")
+		if x := s.state.StepDetails("l", nil); len(x.Overwrites) > 0 {
+			t.Errorf("the set counts as a mistake: %+v", x.Overwrites)
+		}
+	}
 }

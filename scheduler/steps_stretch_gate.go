@@ -36,7 +36,8 @@ func (l *stepStore) hasOtherWork(x *stepRecord, name string, lines *namespaceSto
 	if other := l.members[name]; other != nil && other != x {
 		return true
 	}
-	return lines.head(name) != nil || len(f.byLine[name])+len(f.gates[name]) > 0
+	hasWaiting := len(f.byLine[name])+len(f.gates[name]) > 0
+	return lines.head(name) != nil || (hasWaiting && !x.postponesSteering())
 }
 
 // stretchBefore returns another loop whose open stretch keeps a task out of its lines, or nil.

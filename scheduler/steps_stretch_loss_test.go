@@ -130,9 +130,9 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 		s.do(&SetMemory{})
 		s.nextEntry()
 		s.call("other", "c1")
-		if s.state.Level >= steeredLoops { // the task waits for the end of round 2
+		if s.state.Level >= steeredLoops { // the task waits for the rounds that had finished
 			s.runToEnd()
-			s.wantLog("c1", strings.Replace(logAfter(9), "m2", "m2 other", 1))
+			s.wantLog("c1", strings.Replace(logAfter(9), "m4", "m4 other", 1))
 			return
 		}
 		s.runIn("c1", "c1") // the part of round 2, and that task

@@ -49,6 +49,7 @@ type Draft struct {
 	Cell      *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
 	Lent      []byte  // fields of an api.Work that a message gets from its step or loop, unless it has its own
 	FallsBack bool    // the loop heeds Complete.Undraftable
+	IsDefault bool    // only with FallsBack: no command has set its interval
 
 	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
 	OpensSprint, ReportsSprint uint64
@@ -72,7 +73,7 @@ func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 	w := s.workers.get(t.Worker)
 	mayActOutside := h.cadence.isDefault && w != nil && t.canActOutside(w)
 	if (h.every != 0 && !mayActOutside) || h.isOpen() {
-		d.Cell, d.FallsBack = x.task, s.Level >= defaultStretches
+		d.Cell, d.FallsBack, d.IsDefault = x.task, s.Level >= defaultStretches, h.cadence.isDefault
 	}
 	if h.isOpen() {
 		ahead := slices.Index(s.namespaces.getOrEmpty(t.Namespace).tasks, t) // these were assigned before it
@@ -131,7 +132,7 @@ var storeCauses = map[storeCause]string{
 	bySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
 	byTurn:           "other work has its turn on its workers",
 
-	byEffect:        "its code sets timers, sends requests, chooses IDs, saves checkpoints, or can wait or import namespaces",
+	byEffect:        "its code sets timers, sends requests or chooses IDs, or can wait, save checkpoints or import namespaces",
 	byRepeatedRound: "a task has failed, or has done what only a stored round can do",
 	byEarlyWorker:   "a worker runs an earlier release",
 	byOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",

@@ -195,6 +195,11 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	} else if warnings, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
 		return nil, err
 	}
+	if o.Resume != nil {
+		if err := v.c.awaitCatchUp(ctx, t.ID); err != nil {
+			return nil, err
+		}
+	}
 	x, err := v.openLoop(ctx, t, o)
 	if err != nil {
 		return nil, err
@@ -232,6 +237,16 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		err = v.c.deliverRound(ctx, x, o.Result)
 	}
 	return report, cmp.Or(report.Loop.Err(), err)
+}
+
+// awaitCatchUp waits while a loop repeats the rounds before its failure. Only then can it be resumed.
+func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
+	for began := time.Now(); ; pause(ctx, began) {
+		x, _ := c.findStep(ctx, id, false) // the request that opens the loop has the better error
+		if State(x.GetState()) != Running || x.GetFailedRound() == 0 {
+			return ctx.Err()
+		}
+	}
 }
 
 // openLoop returns the loop with its details.

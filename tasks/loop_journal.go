@@ -170,9 +170,12 @@ func (c *Client) readJournal(ctx context.Context, id string, q *api.JournalQuery
 	return r.GetStep(), err
 }
 
-// RetryLoop continues a stopped or failed loop with its own code and options, and does not wait. Only
+// RetryLoop continues a stopped or failed loop with its own code and options, and does not wait for its end. Only
 // the token that has started the loop can do that.
 func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
+	if err := c.awaitCatchUp(ctx, id); err != nil {
+		return nil, err
+	}
 	x, err := c.changeLoop(ctx, id, api.ChangeStep_RESUME)
 	if err != nil {
 		return nil, err

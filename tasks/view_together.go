@@ -164,9 +164,9 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 	}
 	t, err := n.c.farm.WaitTask(ctx, r.GetTask().GetId())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; the loop still gets the change after its present round", err)
 	}
-	if State(t.GetState()) == Failed { // the leader plans it again if the round has outdated it
+	if State(t.GetState()) == Failed { // the round can have outdated it; this call then waits for the next try
 		return n.c.conn.Do(ctx, msg, true)
 	}
 	t.Notice = r.GetTask().GetNotice()

@@ -17,10 +17,10 @@ import (
 // Prepare implements agent.Executor. It returns an idle child, or an execution that reports why none can start.
 func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if a.MustCheckCode() {
-		a.CanWait = namespace.CanWait(a.Namespace.Items, a.Work.GetSource())
+		a.NeedsStores = namespace.NeedsStores(a.Namespace.Items, a.Work.GetSource(), a.KeepsCheckpoints())
 	}
-	if a.CanWait && a.InStretch() { // a wait would undo its changes, and with them the draft
-		return &childless{executor: e, err: runner.DraftLost("the code of the namespace can wait, or imports namespaces")}
+	if a.NeedsStores && a.InStretch() { // a wait would undo its changes, and with them the draft
+		return &childless{executor: e, err: runner.DraftLost("the code of the namespace can wait, save checkpoints or import namespaces")}
 	}
 	if a.Keeper() != nil {
 		return e.prepareInKeeper(a)

@@ -77,6 +77,8 @@ type expectedTask struct {
 	givenUp   bool       // a client or the operator has cancelled it at some time
 	retries   int        // number of retries of the final task
 	discarded uint32     // its last attempt that farm has discarded for lack of memory
+	isDropped bool       // with an ordinary round that had not started
+	meetsLoop bool       // see hasUnfinishedLoop
 	joinsLate bool       // a later entry may have given it its position
 
 	isFromOutside bool // a task outside the group of its step has sent it
@@ -102,10 +104,11 @@ type expectedTask struct {
 
 // expectedNamespace is the expected content of a namespace, with its history.
 type expectedNamespace struct {
-	items        map[string]string
-	versions     []map[string]string // items of each version; the first is version 1
-	lastPosition int                 // position of the last task that took effect
-	createdAfter int                 // checker.lastNumber at version 1
+	items         map[string]string
+	versions      []map[string]string // items of each version; the first is version 1
+	lastPosition  int                 // position of the last task that took effect
+	lastOfClients int                 // the same without the tasks of steps and loops
+	createdAfter  int                 // checker.lastNumber at version 1
 }
 
 func (d *expectedNamespace) version() uint64 { return uint64(len(d.versions)) }
@@ -645,6 +648,7 @@ func (c *checker) addTask(k *expectedTask) {
 	c.tasks[k.id] = k
 	c.lastNumber++
 	k.number = c.lastNumber
+	k.meetsLoop = c.hasUnfinishedLoop(k.namespace)
 	c.unfinishedTasks++
 	if k.asks() {
 		c.asking = append(c.asking, k)
@@ -817,6 +821,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 
 // followEnd updates the namespaces, the object and the step of a task that became final.
 func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
+	c.followCut(k, t)
 	if k.step.isStretched() { // see checkStretchedLoop
 		return
 	}
@@ -885,10 +890,17 @@ func (c *checker) applySuccess(k *expectedTask) {
 	}
 	d := c.namespace(k.namespace)
 	c.recordStranded()
-	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
+	last := d.lastPosition
+	if k.meetsLoop {
+		last = d.lastOfClients
+	}
+	if k.position < last && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
 	d.lastPosition = max(d.lastPosition, k.placeInLine())
+	if k.step == nil {
+		d.lastOfClients = max(d.lastOfClients, k.position)
+	}
 	if k.work.shares() {
 		return
 	}

@@ -147,7 +147,7 @@ func (w *world) isInPlannedEnd() bool {
 
 // continuesDraft reports whether a draining or silent worker may get a task.
 func (c *checker) continuesDraft(task string) bool {
-	return c.state.DraftOf(c.state.Task(task)).Count > 0
+	return c.draftOf(task).Count > 0
 }
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans

@@ -16,6 +16,7 @@ import (
 type expectedLoop struct {
 	rounds  int
 	stopped bool
+	mayCut  bool              // it was stopped at some time, at a level that gives up rounds
 	round   int               // the newest that has begun
 	seen    int               // round of the newest part; checkLoop lets round follow it
 	left    map[string][]work // of that round by namespace, without empty lists
@@ -27,6 +28,36 @@ type expectedLoop struct {
 
 func (l *expectedLoop) isComplete() bool {
 	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
+}
+
+// hasUnfinishedLoop reports whether a new task in a namespace may have to wait for the end of a round. The
+// later tasks of that round pass it then, and so do those of a step for which the loop pauses.
+func (c *checker) hasUnfinishedLoop(namespace string) bool {
+	return slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool {
+		isUnfinished := x.loop != nil && !x.isGivenUp() && (x.isStretched() || !x.loop.isComplete())
+		return isUnfinished && slices.Contains(x.group, namespace)
+	})
+}
+
+// followCut follows a task that may have ended because a stopping loop has given up its round.
+func (c *checker) followCut(k *expectedTask, t *scheduler.TaskRecord) {
+	if k.final != scheduler.Cancelled || k.step == nil || k.step.loop == nil || !k.step.loop.mayCut {
+		return
+	}
+	x, l := k.step, k.step.loop
+	switch got := c.state.StepInfo(x.id, nil); {
+	case !t.IsDropped():
+		k.givenUp = k.givenUp || (got != nil && got.Failures > 0)
+	case x.isStretched():
+	case len(l.left) == 0: // a further part of the dropped round
+		k.givenUp, k.isDropped = true, true
+	default:
+		if whole, _ := unbrokenRound(codeOf(x.id), x.group, c.w.plan.Seed, l.round); !maps.EqualFunc(whole, l.left, slices.Equal) {
+			c.w.fail("round", "loop %s drops round %d, which is half done", x.id, l.round)
+		}
+		k.givenUp, k.isDropped = true, true
+		l.round, l.seen, l.left, l.agreed = l.round-1, l.round-1, nil, false
+	}
 }
 
 // findParts adds the new parts of a loop.

@@ -62,6 +62,7 @@ func remedies() []remedy {
 		{"retry the task, or end the loop", (*operator).retry},
 		{`end the loop with "farm task remove`, (*operator).removeLoop},
 		{`stop it with "farm task cancel`, (*operator).stopLoop},
+		{`first stop the loop with "farm task cancel`, (*operator).stopLoop},
 		{"wait for it, or cancel it", (*operator).cancelInStep},
 		{"it has unfinished tasks: wait for them", (*operator).wait},
 

@@ -55,7 +55,7 @@ func (x *expectedStep) unfinished() []*expectedTask {
 func (x *expectedStep) failures() []*expectedTask {
 	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool {
 		isDismissed := x.isStretched() && k.final == scheduler.Cancelled && !k.givenUp // by the removal of its member
-		return !k.endedBadly() || isDismissed
+		return !k.endedBadly() || isDismissed || k.isDropped
 	})
 }
 
@@ -122,8 +122,8 @@ func (c *checker) followStepChange(x *expectedStep, change scheduler.StepChange,
 	case change == scheduler.UndoStep:
 		c.followUndo(x, r)
 	case r.Code != scheduler.OK:
-	case change == scheduler.StopStep:
-		x.loop.stopped = true
+	case change == scheduler.StopStep, change == scheduler.CutRound:
+		x.loop.stopped, x.loop.mayCut = true, c.state.Level >= scheduler.CutRounds
 	case change == scheduler.RemoveStep:
 		x.removed = true
 	default:
@@ -281,7 +281,7 @@ func (c *checker) forgetIfRemoved(k *expectedTask) bool {
 		return false
 	}
 	switch x := k.step; {
-	case x.loop != nil && k.final == scheduler.Succeeded, x.isStretched():
+	case x.loop != nil && k.final == scheduler.Succeeded, x.isStretched(), k.isDropped:
 		c.spent = append(c.spent, k.id)
 	case !x.isGivenUp() || k.final == scheduler.Succeeded:
 		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)

@@ -27,11 +27,13 @@ const (
 const (
 	opSeal = "seal"
 	opStop = "stop"
+	opCut  = "cut"
 	opUndo = "undo"
 )
 
 var stepChanges = map[string]scheduler.StepChange{
-	opSeal: scheduler.SealStep, opStop: scheduler.StopStep, opUndo: scheduler.UndoStep, opRemove: scheduler.RemoveStep,
+	opSeal: scheduler.SealStep, opStop: scheduler.StopStep, opCut: scheduler.CutRound,
+	opUndo: scheduler.UndoStep, opRemove: scheduler.RemoveStep,
 }
 
 // drawSteps is like Draw for a farm that runs steps and loops.
@@ -121,7 +123,7 @@ func (d *planner) addLoop(id string) {
 			e := Event{At: open.At + d.at()/oneOf[time.Duration](d, 6, 30, 200), ID: id, N: int64(d.below(100))}
 			e.Do, e.Op = doMeddle, oneOf(d, opCancel, opCancel, opRetry, opRetry, opRemove)
 			if d.below(3) == 0 {
-				e.Do, e.Op = doChange, oneOf(d, opStop, opStop, opStop, opUndo, opRemove)
+				e.Do, e.Op = doChange, oneOf(d, opStop, opStop, opCut, opUndo, opRemove)
 			}
 			d.add(e)
 		}

@@ -52,6 +52,14 @@ func (n *node) storesBefore(cmd scheduler.Command) (need scheduler.NeededStores)
 
 // runsNoCode reports whether a task only reports what a member of a loop has done. Such a task passes its queue.
 func (c *checker) runsNoCode(id string) bool {
-	d := c.state.DraftOf(c.state.Task(id))
+	d := c.draftOf(id)
 	return c.state.Level >= scheduler.RequestedStores && (d.Stores || d.ReportsSprint != 0)
+}
+
+// draftOf returns the draft of a task. It is zero if the command that has assigned the task has also removed it.
+func (c *checker) draftOf(id string) (d scheduler.Draft) {
+	if t := c.state.Task(id); t != nil {
+		d = c.state.DraftOf(t)
+	}
+	return d
 }

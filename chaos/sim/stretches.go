@@ -56,7 +56,7 @@ func (d *planner) addStretchedLoop() {
 		open.Op = oneOf(d, "", opResume)
 		switch at := open.At - d.at()/10; d.below(4) {
 		case 0:
-			d.add(Event{At: max(at, 0), Do: doChange, ID: stretchedID, Op: opStop})
+			d.add(Event{At: max(at, 0), Do: doChange, ID: stretchedID, Op: oneOf(d, opStop, opCut)})
 		case 1:
 			d.add(Event{At: max(at, 0), Do: doMeddle, ID: stretchedID, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
 		default:
@@ -237,7 +237,7 @@ func (c *checker) findStretchedTasks(effects []scheduler.Effect) {
 
 // hasOpenStretch reports whether a task of the loop must run on a draft, or the loop sprints.
 func (c *checker) hasOpenStretch(x *expectedStep) bool {
-	needsDraft := func(k *expectedTask) bool { return c.state.DraftOf(c.state.Task(k.id)).Stretch != 0 }
+	needsDraft := func(k *expectedTask) bool { return c.draftOf(k.id).Stretch != 0 }
 	return len(c.state.Sprints(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
 }
 

@@ -122,8 +122,12 @@ func (x *expectedStep) keepMessagesFromOutside() {
 	})
 }
 
-// isBusy reports whether a task of a step runs, or other work waits in its group.
+// isBusy reports whether a task of a step runs, or other work waits or a loop runs in its group.
 func (c *checker) isBusy(x *expectedStep) bool {
+	runsLoop := func(name string) bool { return c.state.Membership(name).Loop != "" }
+	if x.loop == nil && slices.ContainsFunc(x.group, runsLoop) {
+		return true
+	}
 	for _, k := range c.tasks { // the order does not matter
 		isOtherWork := k.step != x && k.final == 0 && slices.Contains(x.group, k.namespace)
 		if isOtherWork || (k.step == x && k.current != nil) {

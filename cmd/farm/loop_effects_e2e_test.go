@@ -280,15 +280,18 @@ func effectCell(t *testing.T) string {
 	return source + string(own)
 }
 
-// declareCells leaves out the code that waits or imports, unless the plan needs it. Its mere presence can make all rounds ordinary ones.
+// declareCells leaves out the code that waits, imports or saves checkpoints, unless the plan needs it. Its mere presence can make all rounds ordinary ones.
 func (l *effectLoop) declareCells(engine string, plan effectPlan) {
-	const stubs = "func take() int { return 0 }; func peek() int { return 0 }; func rate() int { return 0 }; func deposit(int) {}"
+	const stubs = "func take() int { return 0 }; func peek() int { return 0 }; func rate() int { return 0 }; func deposit(int) {}; func save(int) {}"
 	declare := func(source string, names ...string) {
 		_, err := l.client.View(names...).Run(l.Context(), tasks.Task{Source: source, Engine: engine})
 		mustNot(l.T, err)
 	}
 	declare("var Notes []int; func Note(value int) { Notes = append(Notes, value) }", l.ledger)
 	declare(effectCell(l.T)+stubs, l.names...)
+	if plan.hasAny("checkpoint", "load-checkpoint") {
+		declare("func save(value int) { check(farm.SaveCheckpoint(value)) }", l.names...)
+	}
 	if plan.hasAny("wait") {
 		declare("func take() int { farm.Wait(len(mailbox) > 0); first := mailbox[0]; mailbox = mailbox[1:]; return first }", l.names...)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,6 +26,24 @@ func TestSteeringOnARealFarm(t *testing.T) {
 	startFarm(t, dir)
 	t.Run("ordinary rounds", func(t *testing.T) { loopFarm{t, dir}.isSteered("each", "1ms") })
 	t.Run("stretches", func(t *testing.T) { loopFarm{t, dir}.isSteered("rare", "1h") })
+	t.Run("client leaves", func(t *testing.T) { loopFarm{t, dir}.getsTheSetOfAClientThatHasLeft() })
+}
+
+// The round outdates the first tasks for a new variable, so the leader must plan them again.
+func (f loopFarm) getsTheSetOfAClientThatHasLeft() {
+	const group = "left{0..4}"
+	f.quiet("exec", group, "n := 0")
+	f.quiet("queue", "pause", "left")
+	f.quiet("exec", "--detach", "--id", "left", "--queue", "left", "--rounds", "2", group, "n++")
+	hasLeftItsSets := func(timeout string) bool {
+		return strings.Contains(runProcess(f.T, f.dir, "", "set", "--timeout", timeout, group, "fresh", "7").err, "still gets the change")
+	}
+	if !slices.ContainsFunc([]string{"1s", "5s", "30s"}, hasLeftItsSets) {
+		f.Fatal("no command has ended while its sets waited for the round")
+	}
+	f.quiet("queue", "resume", "left")
+	f.want(0, "", "has ended", "task", "wait", "left")
+	f.want(0, inEach("left", 7), "", "get", group, "fresh")
 }
 
 // quiet returns the output of a command that must succeed without a warning.

@@ -45,24 +45,24 @@ paths:
   /tasks/{id}:
     get:
       operationId: showTask
-      summary: Show a task or a loop, or wait for it
+      summary: Show a task, or wait for it
       parameters:
         - $ref: "#/components/parameters/id"
         - $ref: "#/components/parameters/wait"
       responses:
-        "200": {$ref: "#/components/responses/TaskOrLoop"}
+        "200": {$ref: "#/components/responses/Task"}
         default: {$ref: "#/components/responses/Error"}
   /tasks/{id}/cancel:
     post:
       operationId: cancelTask
-      summary: Cancel a task, or stop a loop
-      description: A running task can still succeed before its worker has stopped it. A finished task does not change. A loop stops after its present round. If it is already stopping, the request cancels that round, so give a request that you may repeat an Idempotency-Key.
+      summary: Cancel a task
+      description: A running task can still succeed before its worker has stopped it. A finished task does not change.
       parameters:
         - $ref: "#/components/parameters/id"
         - $ref: "#/components/parameters/idempotencyKey"
         - $ref: "#/components/parameters/wait"
       responses:
-        "200": {$ref: "#/components/responses/TaskOrLoop"}
+        "200": {$ref: "#/components/responses/Task"}
         default: {$ref: "#/components/responses/Error"}
   /tasks/{id}/log:
     get:
@@ -273,9 +273,9 @@ components:
       description: A repeated request with the same key has no further effect. The same key with other work, options or values is a conflict.
       schema: {type: string}
   responses:
-    TaskOrLoop:
-      description: The task, or the loop if no task has the ID. Its state tells whether it has ended, and how.
-      content: {application/json: {schema: {anyOf: [{$ref: "#/components/schemas/Task"}, {$ref: "#/components/schemas/Loop"}]}}}
+    Task:
+      description: The task. Its state tells whether it has ended, and how.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
     Job:
       description: The job. Its state tells whether it has ended, and how.
       content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
@@ -459,44 +459,6 @@ components:
         failures: {type: integer, format: int64, description: "number of attempts that have failed there, or could not start"}
         mean_seconds: {type: number, description: "mean time for an input with a result"}
         rests: {type: boolean, description: "whether it gets only an input now and then, because they keep failing there"}
-    Loop:
-      type: object
-      required: [id, state, namespaces, work, rounds, done, agreed, stopping, started, changed]
-      properties:
-        id: {type: string, description: "ID of the loop"}
-        state: {type: string, description: "running, succeeded, failed, or cancelled for a stopped loop, which can continue"}
-        namespaces: {type: string, description: "its group, as a selection"}
-        work: {type: string, description: "beginning of its code, or its method"}
-        rounds: {type: integer, format: int64, description: "greatest number of rounds"}
-        done: {type: integer, format: int64, description: "number of complete rounds"}
-        agreed: {type: boolean, description: "whether all namespaces have voted to stop"}
-        stopping: {type: boolean, description: "whether the loop stops after the present round"}
-        problem: {type: string, description: "reason why the loop has failed or waits"}
-        started: {type: string, description: "time of its start"}
-        changed: {type: string, description: "time of its last progress"}
-        failed_round: {type: integer, format: int64, description: "round in which a failed loop has failed"}
-        store_every: {type: number, description: "seconds between two stores; done counts only stored rounds. A loop that stores each task lacks this field and the following ones"}
-        running_round: {type: integer, format: int64, description: "newest round that has begun; it falls after a loss"}
-        storing: {type: boolean, description: "whether a store is under way"}
-        stored: {type: string, description: "time of the last store"}
-        losses: {type: integer, format: int64, description: "how often the rounds since the last store had to be repeated"}
-        last_loss: {type: string, description: "cause of the newest loss"}
-        stores_because: {type: string, description: "reason why recent rounds were stored before their time"}
-        value: {nullable: true, description: "newest value of the first namespace's cell. The status lacks the fields from here on, except for the last three in finished_loops"}
-        value_shown: {type: string, description: "text in place of a value that is long, or that JSON cannot represent"}
-        value_round: {type: integer, format: int64, description: "round of that value"}
-        series: {type: array, items: {allOf: [{$ref: "#/components/schemas/LoopPoint"}]}, description: "that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"}
-        warnings: {type: array, items: {type: string}, description: "first occurrence of each warning of its tasks"}
-        steering: {type: array, items: {type: string}, description: "last 8 changes by other work while the loop ran, each with its round"}
-        file_bytes: {type: integer, format: int64, description: "size of the created files that the farm keeps"}
-        files_lost_round: {type: integer, format: int64, description: "files of the rounds up to this one can be missing"}
-        output_bytes: {type: integer, format: int64, description: "space that the farm uses for its output"}
-    LoopPoint:
-      type: object
-      required: [round, value]
-      properties:
-        round: {type: integer, format: int64, description: "number of the round"}
-        value: {type: number, description: "value of the first namespace's cell"}
     Options:
       type: object
       properties:

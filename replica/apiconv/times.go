@@ -22,6 +22,7 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		by.moveTasks(x.Tasks.Tasks)
 	case *api.Reply_Messages:
 		by.moveTasks(x.Messages.Failed)
+		by.moveTasks(x.Messages.WithFiles)
 	case *api.Reply_Step:
 		by.moveSteps(x.Step)
 	case *api.Reply_Loops:

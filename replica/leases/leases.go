@@ -573,7 +573,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		if d.ReportsSprint != 0 {
 			x.tellEnd(d, round)
 		}
-		a.Step.MayRepeat, a.Step.FallsBack = d.Cell != nil, d.FallsBack
+		a.Step.MayRepeat, a.Step.FallsBack, a.Step.HasDefaultInterval = d.Cell != nil, d.FallsBack, d.IsDefault
 		a.Step.SurvivesDrain = d.Stretch != 0
 		if len(d.Lent) > 0 {
 			a.Work = slices.Concat(d.Lent, a.Work)

@@ -203,15 +203,15 @@ func (v *review) dead(w *scheduler.Worker, x *Session) bool {
 }
 
 // earnedWait returns the whole wait for work that has begun at a log time, and the part of it that is
-// over. The wait is 0 if the lease has covered it. x can be nil.
-func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began int64) (wait, silence time.Duration) {
+// over. The work counts as at least leastAge old. The wait is 0 if the lease has covered it. x can be nil.
+func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began int64, leastAge time.Duration) (wait, silence time.Duration) {
 	silence = v.patience.now
 	if x != nil {
 		silence = v.now.Sub(x.lastMessage)
 	} else if k.greeted {
 		silence -= k.greetedAt
 	}
-	age := time.Duration(v.logTime-began) - silence
+	age := max(time.Duration(v.logTime-began)-silence, leastAge)
 	if x == nil && !k.greeted { // the time without a leader is no proof of work
 		known := time.Duration(v.patience.inherited - began)
 		age = min(age, known+entryGap(known))
@@ -225,7 +225,7 @@ func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began i
 
 // timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be nil.
 func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *scheduler.TaskRecord) time.Duration {
-	wait, silence := v.earnedWait(w, x, k, t.Began())
+	wait, silence := v.earnedWait(w, x, k, t.Began(), 0)
 	hasNotBegun := x != nil && x.began[t.ID] != t.Attempt
 	if wait == 0 || hasNotBegun {
 		return 0
@@ -236,11 +236,14 @@ func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *schedu
 	return v.withinTimeout(t, wait-silence)
 }
 
+// shortSilence costs no loop its rounds. A stretch with the default interval is never old enough to earn that wait.
+const shortSilence = 10 * time.Second
+
 // awaitedStretches returns the waits for the stretches with drafts on a worker whose lease has ended. x can be nil.
 func (v *review) awaitedStretches(w *scheduler.Worker, x *Session, k *contact) (list []scheduler.AwaitedAttempt) {
 	began := v.s.StretchesOn(w)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {
-		if wait, silence := v.earnedWait(w, x, k, began[loop]); wait > silence {
+		if wait, silence := v.earnedWait(w, x, k, began[loop], shortSilence); wait > silence {
 			list = append(list, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: loop}, Left: int64(wait - silence)})
 		}
 	}

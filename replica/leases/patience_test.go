@@ -294,7 +294,7 @@ func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
 	for name, c := range map[string]struct {
 		patience, age, want time.Duration
 	}{
-		"young":              {0, 2 * s, times.Lease},
+		"young":              {0, 2 * s, 10 * s},
 		"old":                {0, 40 * s, 40 * s},
 		"beyond the default": {0, 10 * m, 5 * m},
 		"own limit":          {8 * m, 10 * m, 8 * m},

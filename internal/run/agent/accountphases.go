@@ -230,7 +230,7 @@ func (e *Entry) refuseIfTooLarge() error {
 func (e *Entry) refuseBeyond(needed int64) error {
 	l := &e.agent.tracker.Limits
 	if e.refusal == nil && l.IsStated && needed > l.Ceiling() {
-		reason := fmt.Sprintf("namespace %s needs at least %d MiB to load and store its variables, but the worker's --memory is %s",
+		reason := fmt.Sprintf("namespace %s needs at least %d MiB for its process and the store of its variables, but the worker's --memory is %s",
 			e.attempt.Namespace.Name, needed>>20, resources.FormatSize(l.Offered))
 		e.refusal = oversized{&headroom.Error{Reason: reason, Missing: math.MaxInt64}}
 	}

@@ -45,6 +45,11 @@ var otherLoop = sync.OnceValue(func() *regexp.Regexp {
 // IsOtherLoop reports whether an error is the conflict of a command with the loop that has its ID.
 func IsOtherLoop(err error) bool { return err != nil && otherLoop().MatchString(err.Error()) }
 
+// IsRunningLoop reports whether an error is the refusal to replace a namespace of a running loop.
+func IsRunningLoop(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "which would no longer fit its rounds")
+}
+
 // namedSet matches a set with an ID as the author of a change. The ID of its task has only hashes.
 var namedSet = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(by )task ` + hashedSet + `|task ` + hashedSet + `( has put )`)

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/work/wording"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -167,7 +168,7 @@ func (a *actions) nsForkCommand() *cli.Command {
 // removeFirst adds the command that removes the existing namespace name to a conflict
 // error.
 func removeFirst(err error, name string) error {
-	if errors.Is(err, tasks.ErrConflict) {
+	if errors.Is(err, tasks.ErrConflict) && !wording.IsRunningLoop(err) { // a loop refuses the removal too
 		return fmt.Errorf("%w (\"farm ns remove %s\" removes it)", err, name)
 	}
 	return err

@@ -38,14 +38,12 @@ func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.Step
 		s.io.Message("the farm keeps the files that messages have created; to write them, repeat the command with --id %s --out-dir FOLDER", report.ID)
 		return nil
 	}
-	before := s.conn.Transfers()
 	for _, m := range kept {
 		if err := s.conn.SaveFiles(ctx, m.ID, s.folderOf(m.Namespace)); err != nil {
 			return err
 		}
 	}
-	now := s.conn.Transfers()
-	work.TellWritten(s.io, tasks.Transfers{SavedFiles: now.SavedFiles - before.SavedFiles, SavedBytes: now.SavedBytes - before.SavedBytes}, s.options.outDir)
+	s.io.Message("wrote the files of the messages to %s", s.options.outDir)
 	return nil
 }
 

@@ -50,7 +50,7 @@ type Attempt struct {
 
 	Pooled      bool // it uses a slot of its deployment, see Pool
 	LacksMemory bool // the worker has refused it memory, so its task will probably start again
-	CanWait     bool // its code can wait or import namespaces, see MustCheckCode
+	NeedsStores bool // its code can wait, import namespaces or save checkpoints that must last, see MustCheckCode
 	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
 
 	// InSprint means that the tracker has created the attempt for one wave, and that the leader does not know it. Nobody

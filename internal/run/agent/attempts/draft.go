@@ -70,7 +70,7 @@ func (a *Attempt) InStretch() bool { return a.stretch != 0 }
 // executor gets it only if the draft has a keeper, and then ends it with Tracker.Encoded.
 func (a *Attempt) Stores() bool { return a.stores }
 
-// MustCheckCode reports whether an executor must set CanWait before it runs the attempt. Only the parts of a
+// MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only the parts of a
 // loop bring code into a stretch, so the first one speaks for the whole draft.
 func (a *Attempt) MustCheckCode() bool {
 	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
@@ -80,12 +80,19 @@ func (a *Attempt) MustCheckCode() bool {
 	return !a.InStretch() || d == nil || !d.hasRun
 }
 
+// KeepsCheckpoints reports whether the loop of the attempt must run ordinary rounds if its code can save a
+// checkpoint. The end of a stretch takes the checkpoints with it, and only the user can accept that.
+func (a *Attempt) KeepsCheckpoints() bool { return a.Assign.GetStep().GetHasDefaultInterval() }
+
 // isUndraftable returns api.Complete.Undraftable for an attempt that ends. In a stretch, a checkpoint
 // matters only if the attempt fails.
 func (a *Attempt) isUndraftable(ending api.Ending) bool {
 	hasSaved := a.saves || a.saved != nil
-	needsCheckpoint := hasSaved && (!a.InStretch() || ending != api.Ending_SUCCESS)
-	return a.CanWait || (needsCheckpoint && a.Assign.GetStep().GetFallsBack())
+	if !a.InStretch() {
+		return a.NeedsStores || (hasSaved && a.KeepsCheckpoints())
+	}
+	needsCheckpoint := hasSaved && ending != api.Ending_SUCCESS
+	return a.NeedsStores || (needsCheckpoint && a.Assign.GetStep().GetFallsBack())
 }
 
 // Keeper returns the only process in which the attempt can run, or nil if the items are complete.

@@ -8,7 +8,7 @@ import (
 // A worker gets more attempts than it has slots: short tasks in advance, all tasks of a stretch, and the
 // calls of sprints, which the leader does not even know. In one queue, the longest attempts would end up
 // in all slots. So the attempts for the ordinary slots wait in lanes, and the next slot goes to the lane
-// with the fewest running attempts:
+// with the fewest running attempts, and among equals to the guests or to the earliest candidate:
 //
 //	guests    tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
 //	stretch   one lane for the tasks and calls of each stretch
@@ -32,7 +32,9 @@ type lane struct {
 // lanes has the queues for the ordinary slots.
 type lanes struct {
 	ordinary, guests lane
-	stretches        []*lane // the one that has started an attempt last is at the end
+	stretches        []*lane
+
+	arrivals uint64 // of candidates
 
 	inStretches  int            // running attempts of these lanes
 	outsideSteps int            // running attempts of the ordinary lane that have come before the loops
@@ -54,7 +56,7 @@ func (l *lanes) laneOf(a *Attempt) *lane {
 		}
 	}
 	s := &lane{stretch: a.stretch}
-	l.stretches = slices.Insert(l.stretches, 0, s)
+	l.stretches = append(l.stretches, s)
 	return s
 }
 
@@ -97,10 +99,6 @@ func (l *lanes) count(a *Attempt, by int) {
 func (l *lanes) start(a *Attempt) {
 	a.lane = l.laneOf(a)
 	l.count(a, 1)
-	if last := len(l.stretches) - 1; a.InStretch() && l.stretches[last] != a.lane {
-		i := slices.Index(l.stretches, a.lane)
-		l.stretches = append(slices.Delete(l.stretches, i, i+1), a.lane)
-	}
 }
 
 // slotsOfStretches returns the number of attempts that all stretches together may run.
@@ -129,8 +127,11 @@ func (l *lanes) mayStart(a *Attempt, slots int) bool {
 // choose returns the lane whose turn it is, or nil. It leaves out the given lanes.
 func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
 	consider := func(c *lane) {
-		isBetter := best == nil || c.running < best.running
-		if c.queue.len() > 0 && isBetter && !slices.Contains(blocked, c) {
+		switch {
+		case c.queue.len() == 0, slices.Contains(blocked, c):
+		case best == nil, c.running < best.running:
+			best = c
+		case c.running == best.running && best != &l.guests && c.queue.isAheadOf(&best.queue):
 			best = c
 		}
 	}

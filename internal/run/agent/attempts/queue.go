@@ -7,6 +7,7 @@ import "time"
 type candidate struct {
 	attempt   *Attempt
 	namespace *CachedNamespace
+	arrival   uint64 // its place among the candidates of all queues; 0 if it has had its turn before
 }
 
 // slotQueue contains the candidates that wait for a slot, in order of arrival. It contains
@@ -42,6 +43,11 @@ func (q *slotQueue) pop() (candidate, bool) {
 
 func (q *slotQueue) len() int { return len(q.candidates) - q.head }
 
+// isAheadOf reports whether the queue has the earlier candidate. Neither queue may be empty.
+func (q *slotQueue) isAheadOf(other *slotQueue) bool {
+	return q.candidates[q.head].arrival < other.candidates[other.head].arrival
+}
+
 // first returns the first waiting attempt of the candidates, or nil.
 func (q *slotQueue) first() *Attempt {
 	for _, c := range q.candidates[q.head:] {
@@ -73,8 +79,14 @@ func (t *Tracker) enqueue(ns *CachedNamespace) {
 	}
 	if q := t.queueFor(ns.queue[0]); ns.waitsIn != q { // its entry in another queue no longer counts
 		ns.waitsIn, ns.queuedAt = q, t.now
-		q.push(candidate{namespace: ns}, false)
+		t.pushNew(q, candidate{namespace: ns})
 	}
+}
+
+func (t *Tracker) pushNew(q *slotQueue, c candidate) {
+	t.lanes.arrivals++
+	c.arrival = t.lanes.arrivals
+	q.push(c, false)
 }
 
 func (t *Tracker) next(q *slotQueue) *Attempt {

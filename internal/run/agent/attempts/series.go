@@ -65,7 +65,7 @@ func (t *Tracker) passOn(a *Attempt) {
 	}
 	next.receiveShared(&api.Shared{Own: next.Assign.Shared.Own, Namespaces: namespaces})
 	next.queuedAt = t.now
-	t.queueFor(next).push(candidate{attempt: next}, false)
+	t.pushNew(t.queueFor(next), candidate{attempt: next})
 }
 
 // afterWrites returns namespaces as they are after some writes, and the size of their items in bytes. It changes

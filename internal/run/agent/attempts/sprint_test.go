@@ -432,7 +432,8 @@ func TestReportingTaskStandsInForItsCall(t *testing.T) {
 	}
 	w.handle(assign(&api.Assign{Task: "other"}))
 	w.endCall(long, func(r *Report) { r.Ending = api.Ending_STOPPED })
-	w.Next() // the cancelled task is ahead of the other one
+	w.Next() // the other task, whose lane has no running attempt
+	w.Next()
 	if c := w.take(first); c.Ending != api.Ending_STOPPED || len(w.answers) > 0 {
 		t.Errorf("the report is %v", c)
 	}

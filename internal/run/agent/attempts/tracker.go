@@ -218,7 +218,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	case in.Shared.GetFollows() != nil:
 		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
 	case a.Namespace == nil:
-		t.queueFor(a).push(candidate{attempt: a}, false)
+		t.pushNew(t.queueFor(a), candidate{attempt: a})
 	case a.reports != 0:
 		t.awaitCalls(a)
 		t.enqueue(a.Namespace)

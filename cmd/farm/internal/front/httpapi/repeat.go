@@ -19,15 +19,12 @@ import (
 
 // receipt returns the note that the first request with this key, method and path has left. It stores the given note if
 // there is none, unless that note is empty. Without an Idempotency-Key it returns the given note.
-func (c *call) receipt(note string) (string, error) { return c.receiptFor("", note) }
-
-// receiptFor is like receipt for a request that needs several notes, each for another purpose.
-func (c *call) receiptFor(purpose, note string) (string, error) {
+func (c *call) receipt(note string) (string, error) {
 	id, err := c.requestID()
 	if err != nil || id == "" {
 		return note, err
 	}
-	key := fmt.Sprintf("http-%x", sha256.Sum256(fmt.Appendf(nil, "%s %s%s %s", id, c.r.Method, purpose, c.r.URL.Path)))
+	key := fmt.Sprintf("http-%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s", id, c.r.Method, c.r.URL.Path)))
 	content := fmt.Sprintf("%.16x ", sha256.Sum256(c.body))
 	if note != "" {
 		note = content + note

@@ -214,21 +214,12 @@ func showTask(c *call) error {
 	if errors.Is(err, errMustWait) {
 		return c.answerAfterWait(id)
 	}
-	l, err := c.loopInstead(id, err)
-	if l != nil {
-		return c.showLoop(l)
-	}
 	return err
 }
 
 func cancelTask(c *call) error {
 	err := c.once(func() error {
-		id := c.r.PathValue("id")
-		_, err := c.farm.Cancel(c.ctx, id)
-		l, err := c.loopInstead(id, err)
-		if l != nil {
-			return c.stopLoop(l)
-		}
+		_, err := c.farm.Cancel(c.ctx, c.r.PathValue("id"))
 		return err
 	})
 	if err != nil {

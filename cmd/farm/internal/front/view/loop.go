@@ -164,6 +164,8 @@ func otherCodeWarning(l *tasks.Loop) string {
 		return fmt.Sprintf(text, l.ID)
 	case hasUnstoredRounds(l):
 		return "warning: " + LoopSummary(l)
+	case l.State == tasks.Failed && l.StoreEvery > 0 && l.RunningRound == l.Done: // nothing of the failed round is left
+		return ""
 	case l.State == tasks.Failed && l.Messages > 0: // a repair with --messages would wait without a word
 		return fmt.Sprintf(ofRound+"; the loop withholds messages until it continues, and a new message with the same sender and receiver waits behind them",
 			LoopSummary(l))

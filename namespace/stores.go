@@ -7,16 +7,16 @@ import (
 	"farm/namespace/internal/item"
 )
 
-// CanWait reports whether a cell, or a message to the namespace, could end with ErrWait or a
-// *MissingImportsError. It reads only tokens, and skips damaged items, for which each run fails.
-func CanWait(items Items, src string) bool {
+// NeedsStores reports whether a cell, or a message to the namespace, could end with ErrWait or a *MissingImportsError,
+// or with forCheckpoints could save a checkpoint. It reads only tokens, and skips damaged items, for which each run fails.
+func NeedsStores(items Items, src string, forCheckpoints bool) bool {
 	imports := map[string]string{}
 	for key, b := range items {
 		if alias, isImport := strings.CutPrefix(key, item.ImportPrefix); isImport {
 			imports[alias], _ = item.ParseImport(key, b)
 		}
 	}
-	return nsimport.CanWait(src, imports, func(yield func(string) bool) {
+	return nsimport.NeedsStores(src, imports, func(yield func(string) bool) {
 		for key, b := range items {
 			if !strings.HasPrefix(key, item.DeclPrefix) {
 				continue
@@ -25,5 +25,5 @@ func CanWait(items Items, src string) bool {
 				return
 			}
 		}
-	})
+	}, forCheckpoints)
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCanWait(t *testing.T) {
+func TestNeedsStores(t *testing.T) {
 	imports := map[string]string{"farm": "farm", "f": "farm", "sync": "sync", "rates": "ns/rates"}
 	for _, x := range []struct {
 		cell, declaration string
@@ -20,13 +20,17 @@ func TestCanWait(t *testing.T) {
 		{cell: `step()`, declaration: `func step() { n *= rates.Euro }`, want: true},
 		{cell: `import other "ns/bank"; n = other.Money`, want: true},
 		{cell: `import g "farm"; g.Wait(false)`, want: true},
+		{cell: `step()`, declaration: `func step() { _ = farm.SaveCheckpoint(n) }`, want: true},
 		{cell: `import "farm/coord"`, want: true},
 	} {
-		if got := CanWait(x.cell, imports, slices.Values([]string{x.declaration})); got != x.want {
+		if got := NeedsStores(x.cell, imports, slices.Values([]string{x.declaration}), true); got != x.want {
 			t.Errorf("%s with the declaration %q: %v", x.cell, x.declaration, got)
 		}
 	}
-	if !CanWait(`Inbox.Receive()`, map[string]string{"coord": Library}, slices.Values([]string{})) {
+	if NeedsStores(`farm.SaveCheckpoint(n)`, imports, slices.Values([]string{}), false) {
+		t.Error("a checkpoint always counts")
+	}
+	if !NeedsStores(`Inbox.Receive()`, map[string]string{"coord": Library}, slices.Values([]string{}), false) {
 		t.Error("the variable of a stored import of the library cannot wait")
 	}
 }
