@@ -66,7 +66,7 @@ func beginProgram(ctx context.Context, x *run, p loopProgram) (l *loopRun, err e
 		return nil, err
 	}
 	source := fmt.Sprintf(loopLibrary, blockWidth) + p.source + "begin()"
-	if _, err := l.group.WithMessages().Run(ctx, x.load.withEngine(tasks.Task{Source: source})); err != nil {
+	if _, err := l.group.Run(ctx, x.load.withEngine(tasks.Task{Source: source})); err != nil {
 		return nil, err
 	}
 	return l, os.MkdirAll(l.path(""), 0o700)
@@ -116,11 +116,13 @@ func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err er
 	var version uint64
 	hasChanged := func() bool {
 		info, err := first.Show(ctx)
-		if err != nil || info.Version == version || first.Get(ctx, "Done", &reached) != nil {
+		round := 0
+		if err != nil || first.Get(ctx, "Done", &round) != nil {
 			return false
 		}
-		version = info.Version
-		return true
+		isNew := info.Version != version || round != reached // readers see a round only after its end in all contexts
+		version, reached = info.Version, round
+		return isNew
 	}
 	for reached < goal && err == nil {
 		err = l.x.waitUntil(ctx, fmt.Sprintf("%s passes round %d", l.name, reached), hasChanged)

@@ -102,7 +102,7 @@ func prepareStretches(ctx context.Context, x *run, code stretchCode, every time.
 	if s.group, err = s.farm.Select(ctx, fmt.Sprintf("%s-{1..%d}", s.task.ID, x.scenario.contexts)); err != nil {
 		return nil, err
 	}
-	_, err = s.group.WithMessages().Run(ctx, begin)
+	_, err = s.group.Run(ctx, begin)
 	return s, err
 }
 

@@ -25,6 +25,12 @@ func HoldsFunctions(variable []byte) bool { return item.HoldsFuncs(variable) }
 // IsVariable reports whether key is the key of a variable.
 func IsVariable(key string) bool { return strings.HasPrefix(key, item.VarPrefix) }
 
+// KeysOfName returns the keys of all items that would claim the same name as the item with a key.
+func KeysOfName(key string) []string {
+	_, name, _ := strings.Cut(key, "/")
+	return []string{item.DeclPrefix + name, item.ImportPrefix + name, item.VarPrefix + name}
+}
+
 // VariableHead returns a variable's item without its data. Functions of this package that do not look at
 // values accept it in place of the item. It returns the bytes unchanged if they are not a
 // complete head of a variable.

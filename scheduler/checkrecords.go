@@ -25,12 +25,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 			return err == nil
 		})
 	}
-	each("p/", func(key string, b []byte) error {
-		if len(b) == 0 || key != chunkKey(chunk.HashOf(b[1:])) { // the first byte is the format
-			return errors.New("the chunk does not match its hash")
-		}
-		return nil
-	})
+	each("p/", checkChunkRecord)
 	each(chunkFilePrefix, s.blobs.chunks.checkFileRecord)
 	each("i/", func(_ string, b []byte) error {
 		it, _ := readItem(b)
@@ -162,4 +157,11 @@ func (s *State) liveHolds() holds {
 		h.add(s.FilesOfCheckpoints(task)...)
 	}
 	return h
+}
+
+func checkChunkRecord(key string, b []byte) error {
+	if len(b) == 0 || key != chunkKey(chunk.HashOf(b[1:])) { // the first byte is the format
+		return errors.New("the chunk does not match its hash")
+	}
+	return nil
 }

@@ -86,7 +86,7 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 			continue
 		}
 		x := s.steps.steered[n.Name]
-		isSteering := x != nil && x.serial == m.serial && m.isSteeredBy(t, c)
+		isSteering := x != nil && x.serial == m.serial && m.isSteeredBy(t, c, x.isSteerable())
 		isOwnTimer := s.Level >= steeredLoops && strings.HasPrefix(t.Parent, m.id+"/")
 		if isSteering || isOwnTimer {
 			continue
@@ -102,11 +102,12 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 }
 
 // isSteeredBy reports whether a change in a running or failed loop is meant for its later rounds. The journal has such
-// a change, and the mark does not. Only the setup of a script that starts again is no steering.
-func (m *loopMark) isSteeredBy(t *TaskRecord, c *Delta) bool {
+// a change, and the mark does not. The setup of a script that starts again is no steering. After a failure that setup
+// has often been edited, so each change of the loop's own variables counts then.
+func (m *loopMark) isSteeredBy(t *TaskRecord, c *Delta, isRunning bool) bool {
 	repeatsSetup := func(v markedVariable) bool {
 		it, changes := c.outcomeOf(v.key)
-		return changes && (!m.knowsSetups || m.repeatsSetup(t, &v, sumOf(it)))
+		return changes && (!isRunning || !m.knowsSetups || m.repeatsSetup(t, &v, sumOf(it)))
 	}
 	return !slices.ContainsFunc(m.variables, repeatsSetup)
 }

@@ -56,8 +56,8 @@ func (x *stepRecord) admits(t *TaskRecord) bool {
 
 func (t *TaskRecord) isSet() bool { return t.Kind == Patch || t.Kind == PatchChunks }
 
-// replacesOutdated reports whether a task can be the next try of a set. A new variable fits only one version
-// of its namespace, so the first try has always come too late if the round has changed that namespace.
+// replacesOutdated reports whether a task can be the next try of a set. A removal or a new type fits only one
+// version of its namespace, so the first try has always come too late if the round has changed that namespace.
 func (x *stepRecord) replacesOutdated(t *TaskRecord) bool {
 	position, inGroup := x.positions[t.Namespace]
 	outdated := x.steering.pause.outdated

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"farm/internal/work/kinds"
 )
 
@@ -96,14 +94,8 @@ func earlyEffect(t *TaskRecord, c *Complete, at moment) string {
 }
 
 // hasSource reports whether an encoded api.Work has source, and not only the call of a stored function.
-func hasSource(body []byte) bool {
+func hasSource(body []byte) (has bool) {
 	const sourceField = 1
-	for len(body) > 0 {
-		number, _, size := protowire.ConsumeField(body)
-		if size < 0 || number == sourceField {
-			return size > 0
-		}
-		body = body[size:]
-	}
-	return false
+	readFields(body, func(field uint64, _ []byte, _ bool) { has = has || field == sourceField })
+	return has
 }

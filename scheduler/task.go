@@ -53,8 +53,9 @@ type TaskRecord struct {
 	Started     int64    // unix nanoseconds at which that attempt was assigned
 	Finished    int64    // unix nanoseconds
 	Cancelling  bool     // must stop: it was cancelled while it ran
+	sentNothing bool     // see SentNothing
 	causeBytes  uint16   // the part of counted that is for Causes
-	counted     uint32   // its bytes in the account of memory; these two fields fill a gap here
+	counted     uint32   // its bytes in the account of memory; these three fields fill a gap here
 	Causes      []string // of a live task perhaps only the newest: use ReadCauses for all
 	Outcome     []byte
 	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see blob_largeresult.go
@@ -85,7 +86,6 @@ type TaskRecord struct {
 	stored        bool          // the task has a record q/<task>
 	awaiting      bool          // waits for other tasks, so it is in no queue
 	stranded      bool          // the transaction has left its lines for lack of a worker, see transaction_stranded.go
-	sentNothing   bool          // see SentNothing
 }
 
 // Limits of a task. Step refuses more.

@@ -241,12 +241,18 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 
 // awaitCatchUp waits while a loop repeats the rounds before its failure. Only then can it be resumed.
 func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
-	for began := time.Now(); ; pause(ctx, began) {
-		x, _ := c.findStep(ctx, id, false) // the request that opens the loop has the better error
-		if State(x.GetState()) != Running || x.GetFailedRound() == 0 {
-			return ctx.Err()
-		}
+	catchesUp := func() bool {
+		x, _ := c.findStep(ctx, id, false) // the next request has the better error
+		return State(x.GetState()) == Running && x.GetFailedRound() != 0
 	}
+	if !catchesUp() {
+		return nil
+	}
+	remark.Tell(ctx, fmt.Sprintf(`loop %s first repeats the rounds before its failure; "farm task show %[1]s" has the progress`, id))
+	for began := time.Now(); catchesUp(); {
+		pause(ctx, began)
+	}
+	return ctx.Err()
 }
 
 // openLoop returns the loop with its details.

@@ -77,6 +77,9 @@ func (v *View) together(ctx context.Context, fn func(i int, n *Namespace) error)
 	}
 	r.end(ctx)
 	all.Wait()
+	if r.err == nil && ctx.Err() != nil && errors.Join(errs...) != nil {
+		tellOrWarn(ctx, "the loop still gets the change after its present round")
+	}
 	return v.each(func(i int, _ *Namespace) error { return errs[i] })
 }
 
@@ -164,7 +167,7 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 	}
 	t, err := n.c.farm.WaitTask(ctx, r.GetTask().GetId())
 	if err != nil {
-		return nil, fmt.Errorf("%w; the loop still gets the change after its present round", err)
+		return nil, err
 	}
 	if State(t.GetState()) == Failed { // the round can have outdated it; this call then waits for the next try
 		return n.c.conn.Do(ctx, msg, true)

@@ -71,13 +71,15 @@ func TestEffectsOfLoops(t *testing.T) {
 	startEffectFarm(t, localfarm.ClusterOptions{}).runPlans(t, []string{"methods", "vm", "yaegi"}, ways)
 }
 
-// runPlans begins a plan with each effect: in one wave in the gate, and in each wave in the nightly tier.
+// runPlans begins a plan with each effect: in each wave in the nightly tier, and in one wave in the
+// gate, where the runners also divide the common effects among them.
 func (f *effectFarm) runPlans(t *testing.T, runners, ways []string) {
 	for i, runner := range runners {
 		choices := effectsByRunner[runner]
 		for j, effect := range choices {
 			for wave := range effectWaves {
-				if !tier.IsNightly && wave != (i+j)%effectWaves {
+				isForOtherRunner := j < len(commonEffects) && j%len(runners) != i
+				if !tier.IsNightly && (isForOtherRunner || wave != (i+j/len(runners))%effectWaves) {
 					continue
 				}
 				plan := generatePlan(rand.New(rand.NewPCG(seeds.Chosen(), uint64(1000*i+10*j+wave))), effect, wave, choices)

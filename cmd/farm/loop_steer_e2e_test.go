@@ -29,7 +29,7 @@ func TestSteeringOnARealFarm(t *testing.T) {
 	t.Run("client leaves", func(t *testing.T) { loopFarm{t, dir}.getsTheSetOfAClientThatHasLeft() })
 }
 
-// The round outdates the first tasks for a new variable, so the leader must plan them again.
+// A new variable needs no second try, although the round changes each member.
 func (f loopFarm) getsTheSetOfAClientThatHasLeft() {
 	const group = "left{0..4}"
 	f.quiet("exec", group, "n := 0")

@@ -16,7 +16,7 @@ func (n *Members) StoreLoops(ctx context.Context, _ *api.StoreLoopsRequest) (*ap
 	}
 	need, err := n.store.RequestStores(ctx, nil)
 	if err != nil {
-		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: err.Error()}}, nil
+		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: err.Error()}}, nil //nolint:nilerr // the reply has the error
 	}
 	return &api.StoreLoopsReply{Awaited: need.Awaited}, nil
 }

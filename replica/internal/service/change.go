@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/api"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/base/sys/headroom"
@@ -143,27 +141,8 @@ func (x *change) submitEarly(task *scheduler.Submit) {
 			n.refusedSubmit(x.c, r)
 		case !x.answerIfEarly(task.ID):
 			n.submitAndWait(x.c, task, x.finish)
-		case r.Code == scheduler.OK:
-			x.repeatWithoutClient(task.ID)
 		}
 	})
-}
-
-// repeatWithoutClient plans a change again if the round outdates its task, as it does for each new variable. The
-// client asks for the same tries, but the group must get the whole change even if that client is gone.
-func (x *change) repeatWithoutClient(id string) {
-	n := x.n
-	q := proto.CloneOf(x.q)
-	q.Rendezvous = ""
-	call := &route.Call{Call: &api.Call{By: x.c.By, Forwarded: true}, Limited: x.c.Limited, Reply: func(*api.Reply) {}}
-	heir := &change{n: n, c: call, q: q, remove: x.remove, try: x.try}
-	heir.again = heir.start
-	repeat := func(t *scheduler.TaskRecord) {
-		if t.Outdated() {
-			heir.finish(t)
-		}
-	}
-	n.thenIfFinished(id, n.waiters.add(id, nil, func(e ending) { repeat(e.task) }), repeat)
 }
 
 // answerIfEarly answers the call if a task waits for its rendezvous, and reports whether it has. Otherwise

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -160,9 +161,13 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		// The change also fits if the variable gets another value of the same type first.
 		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), scheduler.Item{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)})
 	}
-	// Another task may take a name, need a function that this change removes, or rely on a type that it
-	// changes. So the change fits only this version.
-	if old == nil || len(d.Delete) > 0 || changesTypes(d, old) {
+	switch {
+	case x.q.Rendezvous != "" && !now.takesEngine && onlyAdds(d, now.items):
+		// The round of a loop changes the version, and a second try would lose its place and need its client.
+		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), unusedNames(d)...)
+	case old == nil || len(d.Delete) > 0 || changesTypes(d, old):
+		// Another task may take a name, need a function that this change removes, or rely on a type that it
+		// changes. So the change fits only this version.
 		delta.At = now.version + 1
 	}
 	if !d.Empty() {
@@ -173,10 +178,31 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	return x.n.patchTask(x.q.Namespace, &delta, now.uploaded)
 }
 
+// onlyAdds reports whether a delta replaces and removes none of the items.
+func onlyAdds(d namespace.Delta, items namespace.Items) bool {
+	for key := range d.Put {
+		if items[key] != nil {
+			return false
+		}
+	}
+	return len(d.Delete) == 0
+}
+
+// unusedNames returns the conditions under which no other item has one of the names in a delta.
+func unusedNames(d namespace.Delta) (absent []scheduler.Item) {
+	for _, key := range slices.Sorted(maps.Keys(d.Put)) {
+		for _, rival := range namespace.KeysOfName(key) {
+			absent = append(absent, scheduler.Item{Key: rival})
+		}
+	}
+	return absent
+}
+
 // declarationsOf returns the declarations of the types in a variable. Another set can change them while the variable's head
 // stays the same, and a value of the previous types would then not load.
 func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.Item) {
-	if len(items) == 1 || variable == nil {
+	hasOnlyTheVariable := len(items) == 1 && namespace.IsVariable(slices.Collect(maps.Keys(items))[0])
+	if hasOnlyTheVariable || variable == nil {
 		return nil
 	}
 	for _, name := range values.DeclaredTypes(variable) {

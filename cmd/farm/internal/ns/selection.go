@@ -36,7 +36,7 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 	for _, name := range names {
 		remarks[name] = new([]string)
 	}
-	err = conn.View(names...).Together(ctx, func(ctx context.Context, n *tasks.Namespace) error {
+	err = conn.View(names...).Together(a.io.WithRemarks(ctx), func(ctx context.Context, n *tasks.Namespace) error {
 		own := remarks[n.Name()]
 		return do(remark.To(ctx, func(text string) { *own = append(*own, text) }), n)
 	})

@@ -185,7 +185,7 @@ func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *ta
 	for _, warning := range l.Warnings { // other work has changed its variables
 		a.io.Message("%s", warning)
 	}
-	return conn.RetryLoop(ctx, l.ID)
+	return conn.RetryLoop(a.io.WithRemarks(ctx), l.ID)
 }
 
 // removeLoop ends a loop for good. As for a task, the ID of a success stays protected without force.
