@@ -112,9 +112,11 @@ func (d *namespaceStore) shown(names []string, isExposed func(string) bool) *nam
 	return &view
 }
 
-// AfterRounds returns a state in which the named members of running loops have their content after a whole
-// round. Like that of LoadNamespaces, it answers only queries about the content of these namespaces. s can
-// be nil or a state of LoadNamespaces, which knows no loops. So the caller passes Membership of the present state.
+// AfterRounds returns a view in which each named member of a running loop has its content after the last
+// whole round. The view answers only queries about the content of these namespaces.
+//
+// s may be nil, or come from LoadNamespaces. Such a state knows no loops, so the caller passes the method
+// Membership of the present state.
 func (s *State) AfterRounds(names []string, membership func(string) Membership) *State {
 	if s == nil {
 		return nil

@@ -26,6 +26,8 @@ type finishedList struct {
 	newest []byte   // incomplete last page, which gets the next entry; empty if the last page is full
 	dirty  bool     // newest has changes that are not in the records
 	oldest []listed // first entries of the list, as a cache
+
+	lastRemoval uint64 // page at which remove looks first, as a cache
 }
 
 // listOutcomes is the part of the list that begins with the level RetentionByOutcome.
@@ -192,13 +194,6 @@ func (k *lookup) at(n uint64) *listed {
 	return &k.entries[n%pageEntries]
 }
 
-// replace replaces an entry.
-func (f *finishedList) replace(n uint64, l *listed) {
-	list := f.page(n / pageEntries)
-	list[n%pageEntries] = *l
-	f.replacePage(n/pageEntries, list)
-}
-
 // replacePage replaces all entries of a page.
 func (f *finishedList) replacePage(page uint64, list []listed) {
 	f.oldest = nil // the cache may contain a replaced entry
@@ -248,13 +243,32 @@ func (f *finishedList) firstSince(at int64) uint64 {
 
 // remove removes a task or job. at is the time of its end. The entry becomes listedNothing and remains until it is the oldest.
 func (f *finishedList) remove(kind byte, id string, at int64) {
-	look := lookup{from: f}
-	for n := f.firstSince(at); n < f.next; n++ {
-		if l := look.at(n); l.id == id && l.subject() == kind {
-			f.replace(n, &listed{kind: listedNothing, at: l.at})
-			f.count(l, -1)
+	if f.removeFrom(f.lastRemoval, kind, id) { // thousands of tasks can end at the same time, and go in their order
+		return
+	}
+	for page := f.firstSince(at) / pageEntries; page*pageEntries < f.next; page++ {
+		if f.removeFrom(page, kind, id) {
 			return
 		}
 	}
 	panic("scheduler: " + id + " is finished and is not listed")
+}
+
+// removeFrom is like remove, but looks only at one page. It reports whether that page had the entry.
+func (f *finishedList) removeFrom(page uint64, kind byte, id string) bool {
+	isListed := page >= f.first/pageEntries && page*pageEntries < f.next
+	if !isListed || !bytes.Contains(f.pageReader(page).Rest(), []byte(id)) {
+		return false
+	}
+	list := f.page(page)
+	for n := max(f.first, page*pageEntries); n < page*pageEntries+uint64(len(list)); n++ {
+		if l := list[n%pageEntries]; l.id == id && l.subject() == kind {
+			list[n%pageEntries] = listed{kind: listedNothing, at: l.at}
+			f.replacePage(page, list)
+			f.count(&l, -1)
+			f.lastRemoval = page
+			return true
+		}
+	}
+	return false
 }

@@ -173,6 +173,9 @@ func (l *stepStore) isEnding(t *TaskRecord) bool {
 	return (x != nil && x.ending) || l.isDropped(t)
 }
 
+// removalsPerScan is large, because each scan sorts the keys that have changed since the last write to disk.
+const removalsPerScan = 64 * failuresPerScan
+
 // endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
 // failed tasks, because a retry would add some work of an undone step to the correct result.
 func (s *State) endTasksOf(x *stepRecord) {
@@ -181,8 +184,12 @@ func (s *State) endTasksOf(x *stepRecord) {
 			s.cancelTasksOf(x)
 			continue
 		}
-		failed := s.tasks.failedInStep(x, x.resumeFrom, failuresPerScan)
-		for _, t := range failed {
+		failed := s.tasks.failedIDs(x, x.resumeFrom, removalsPerScan)
+		for i, id := range failed {
+			if i%failuresPerScan == 0 && !s.mayDo(stepping) { // stored logs have their portions end only here
+				return
+			}
+			t := s.tasks.find(id)
 			s.entry.spend(stepping, t)
 			x.resumeFrom = t.link().sent + 1
 			s.removeFailed(x, t)

@@ -15,8 +15,8 @@ import (
 // already show round 8. The loop then cancels the tasks of that round, also those that arise meanwhile,
 // and has failed. A client could not do that, because a message has ended long before its ID arrives.
 
-// cutGrace is the time that a round gets after CutRound. Two stops in quick succession, such as those of
-// a double click, thus do no harm to a loop whose round was about to end.
+// cutGrace is the time in which a round can still end by itself after CutRound. So a double click
+// on "Stop" does not cancel a short round.
 const cutGrace = second
 
 // cut is the order to give up a round. It is zero while there is none.
@@ -142,9 +142,11 @@ func (r *roundCutter) isUntouched(x *stepRecord) bool {
 	return uint64(x.parts) == x.created && !slices.ContainsFunc(r.tasksOf(x), hasBegun)
 }
 
-// advanceCut continues the cut of a round, and reports whether the caller must cancel the tasks that
-// pass isCutOff. A store goes on, because it only keeps what has run. The leader ends a sprint by itself
-// soon after a stop, and only then does the state know its round.
+// advanceCut continues the cut of a round. It reports whether the caller must cancel the tasks for which
+// isCutOff is true.
+//
+// The cut waits for a store, which only keeps finished work. It also waits for a sprint, whose present round
+// the state does not know. The leader ends a sprint soon after a stop.
 func (r *roundCutter) advanceCut(x *stepRecord, at moment) (mustCancel bool) {
 	switch h := &x.stretch; {
 	case !x.cut.isOrdered():

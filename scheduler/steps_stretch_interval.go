@@ -86,10 +86,11 @@ func (c *Submit) mayRepeat() bool {
 	return o == nil || (!actsOutside(o.Needs) && len(o.imports()) == 0 && o.FailAfterLosses == 0)
 }
 
-// adaptInterval follows the measurement of a store. The interval has whole seconds.
+// adaptInterval follows the measurement of a store. It rounds the interval up to whole seconds.
 func (h *stretches) adaptInterval(store int64) {
 	if h.cadence.isDefault && h.every != 0 {
-		h.every = max(defaultInterval, min(storeShare*store/second*second, maxIntervalGrowth*h.every, maxStoreEvery))
+		affordable := (storeShare*store + second - 1) / second * second
+		h.every = max(defaultInterval, min(affordable, maxIntervalGrowth*h.every, maxStoreEvery))
 	}
 }
 

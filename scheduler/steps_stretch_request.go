@@ -77,7 +77,8 @@ func (s *State) StoresBefore(c Command) (n NeededStores) {
 		}
 		n.Loops = append(n.Loops, x.id)
 		if !n.HasRounds && s.holders.canStillStore(x) {
-			n.Awaited, n.HasRounds, n.Storing = x.id, x.hasUnstoredRound(), x.stretch.phase == storing
+			n.Awaited, n.Storing = x.id, x.stretch.phase == storing
+			n.HasRounds = x.hasUnstoredRounds() || x.stretch.isIn(sprinting) // the log lags behind a sprint
 		}
 	}
 	return n
@@ -138,11 +139,6 @@ func (d *draftHolders) hasHolder(x *stepRecord, matches func(*Worker) bool) bool
 func (d *draftHolders) canStillStore(x *stepRecord) bool {
 	hasDrafts := slices.ContainsFunc(x.stretch.drafts, func(tasks uint64) bool { return tasks > 0 })
 	return x.stretch.canBeLost() && hasDrafts && d.draftsOn(x, nil) == 0
-}
-
-// hasUnstoredRound reports whether an open stretch may be beyond its first round.
-func (x *stepRecord) hasUnstoredRound() bool {
-	return x.round > x.done+1 || x.stretch.phase == storing || x.stretch.isIn(sprinting)
 }
 
 // threatTo returns the reason why a loop's next round or its store could be held up, or noCause.

@@ -100,15 +100,19 @@ func stepFailureKey(serial, sent uint64) string {
 
 // failedInStep returns at most limit failed tasks of a step, in the order of stepLink.sent.
 func (l taskTable) failedInStep(x *stepRecord, from uint64, limit int) (list []*TaskRecord) {
-	var ids []string
+	for _, id := range l.failedIDs(x, from, limit) {
+		list = append(list, l.find(id))
+	}
+	return list
+}
+
+// failedIDs is like failedInStep, but returns only the IDs.
+func (l taskTable) failedIDs(x *stepRecord, from uint64, limit int) (ids []string) {
 	l.rec.Scan(failuresOfStep(x.serial), stepFailureKey(x.serial, from), func(_ string, b []byte) bool {
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
-	for _, id := range ids {
-		list = append(list, l.find(id))
-	}
-	return list
+	return ids
 }
 
 // partAllowed checks a client's submission that names a step.

@@ -117,7 +117,8 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 	w, place := x.worker.w, x.Place()
 	luck := hashOf(fmt.Sprint("effect ", x.Task, x.Number, w.now))
 	isAwaited := slices.ContainsFunc(w.waiting, func(e *Event) bool { return e.waitsFor(atEffect, place.Round) })
-	isDue := luck>>4%callsPerEffect == 0 || (isAwaited && x.InStretch() && luck>>4%awaitedEvery == 0)
+	isFrequent := isAwaited && x.InStretch()
+	isDue := luck>>4%callsPerEffect == 0 || (isFrequent && luck>>4%awaitedEvery == 0)
 	isErased := w.plan.removingDeed(place.Round, place.Position, len(place.Group)) != "" // its sentKey might never commit
 	if !w.plan.effects || place.Position < 0 || !isDue || isErased {
 		return ""

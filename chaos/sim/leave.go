@@ -141,7 +141,12 @@ func (w *world) shutDown(back time.Duration) {
 
 // isInPlannedEnd reports whether the end of all faults would cut a planned end short.
 func (w *world) isInPlannedEnd() bool {
-	isEnding := func(k *worker) bool { return k.up && (k.stopped || k.isRetiring || k.tracker.Draining) }
+	isEnding := func(k *worker) bool {
+		if !k.up {
+			return false
+		}
+		return k.stopped || k.isRetiring || k.tracker.Draining
+	}
 	return slices.ContainsFunc(w.workers, isEnding) || slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.up })
 }
 

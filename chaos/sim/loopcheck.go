@@ -34,7 +34,10 @@ func (l *expectedLoop) isComplete() bool {
 // later tasks of that round pass it then, and so do those of a step for which the loop pauses.
 func (c *checker) hasUnfinishedLoop(namespace string) bool {
 	return slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool {
-		isUnfinished := x.loop != nil && !x.isGivenUp() && (x.isStretched() || !x.loop.isComplete())
+		if x.loop == nil || x.isGivenUp() {
+			return false
+		}
+		isUnfinished := x.isStretched() || !x.loop.isComplete()
 		return isUnfinished && slices.Contains(x.group, namespace)
 	})
 }

@@ -224,9 +224,9 @@ func (g *Agent) makeRoom() {
 	c.dying = nil
 }
 
-// chooseVictim returns the next process to evict, or nil. Among those of the least worth, it prefers
-// a stale one, and then the largest. The one that has waited longest would be a bad choice, because a
-// step visits its namespaces in turn, and needs exactly that process next.
+// chooseVictim returns the next process to evict, or nil. It compares the worth of the processes first,
+// then prefers one that has been idle for staleTime, and then the largest. It does not evict the least
+// recently used one, because a step visits its namespaces in turn, and needs exactly that process next.
 func (c *account) chooseVictim(now time.Time) (victim *Entry) {
 	staleSize := func(e *Entry) int64 {
 		if now.Sub(e.idleSince) > staleTime {

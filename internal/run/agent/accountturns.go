@@ -11,8 +11,8 @@ import (
 // A namespace of numbers takes three times its size while it is loaded: the worker has the encoded
 // variables, and the process has them encoded and decoded. Storing adds two more copies of the changed
 // ones. So an attempt waits in its slot before it loads, and again before it stores, unless that memory
-// is free or can be evicted. For example, a worker with 256 MiB runs namespaces of 20 MiB side by side,
-// and those of 40 MiB one at a time.
+// is free or can be evicted. For example, a worker with 256 MiB runs two namespaces at once if each has
+// 20 MiB, but only one if each has 40 MiB.
 //
 // The waits cannot form a cycle:
 //

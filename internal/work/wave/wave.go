@@ -20,10 +20,10 @@ const (
 	MaxUndelivered = 20_000
 	// MaxUndeliveredBytes is their greatest size together, without attached arguments.
 	MaxUndeliveredBytes = 4 << 20
-	// MaxReceived is the greatest number of messages to one namespace in one wave, and MaxSent that of all its
-	// messages. The log has the same limits for a namespace and a queue.
+	// MaxReceived is the greatest number of messages to one namespace in one wave. The log has the same limit for a namespace.
 	MaxReceived = 100_000
-	MaxSent     = 1_000_000
+	// MaxSent is the greatest number of all messages in one wave. The log has the same limit for a queue.
+	MaxSent = 1_000_000
 	// MaxLetters is the greatest number of letters, or of notes, in one batch or answer.
 	MaxLetters = 1 << 20
 )

@@ -201,8 +201,7 @@ func unusedNames(d namespace.Delta) (absent []scheduler.Item) {
 // declarationsOf returns the declarations of the types in a variable. Another set can change them while the variable's head
 // stays the same, and a value of the previous types would then not load.
 func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.Item) {
-	hasOnlyTheVariable := len(items) == 1 && namespace.IsVariable(slices.Collect(maps.Keys(items))[0])
-	if hasOnlyTheVariable || variable == nil {
+	if variable == nil || !hasDeclarations(items) { // saves decoding the types
 		return nil
 	}
 	for _, name := range values.DeclaredTypes(variable) {
@@ -211,6 +210,15 @@ func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.It
 		}
 	}
 	return list
+}
+
+func hasDeclarations(items namespace.Items) bool {
+	for key := range items {
+		if !namespace.IsVariable(key) {
+			return true
+		}
+	}
+	return false
 }
 
 // changesTypes reports whether a delta does more than give the variable in an item another value of its type.

@@ -279,8 +279,8 @@ func (w *Worker) admitsBound(t *Task, prefer Preference) bool {
 	return !w.isWantedByOthers(t, cannotPass) || (!w.isAwaitedByLarger && w.hasRoomBesideKeeps(t, own, w.guests()))
 }
 
-// AwaitsAnchor reports whether only the anchors of a worker keep a candidate from it, among them that of a
-// loop with the given Keep. That loop need not have its anchor yet.
+// AwaitsAnchor reports whether a candidate would fit on the worker if loops gave up their anchors there.
+// It counts an anchor of the size keep for the given loop, even if that loop has none yet.
 func (w *Worker) AwaitsAnchor(t *Task, loop Loop, keep Keep) bool {
 	kept := keptFrom(t.priority, 0)
 	without, anchors := w.guests(), occupancy{}.plus(keep.Each, 1)

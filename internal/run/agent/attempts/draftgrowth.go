@@ -45,7 +45,7 @@ func (ns *CachedNamespace) variableBytes() int64 {
 	return max(ns.ItemBytes, old/2) + added
 }
 
-// splitHeld divides the memory of the keeper into what it had at the last encoding, and the rest.
+// splitHeld returns the memory that the keeper had when it last encoded its variables, and what it has gained since.
 func (ns *CachedNamespace) splitHeld() (old, added int64) {
 	held := max(ns.memory.held-runtimeBytes, 0)
 	old = min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))
