@@ -11,12 +11,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
 	"farm/fsm"
+	"farm/internal/base/sys/atomicfile"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"
@@ -68,6 +70,11 @@ type source interface {
 }
 
 func saveTo(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Description, error) {
+	if w == os.Stdout {
+		if err := atomicfile.MakePrivate(w); err != nil {
+			return nil, err
+		}
+	}
 	d, err := receive(ctx, from, w, keys)
 	if err == nil {
 		from.confirm(ctx, d)

@@ -184,6 +184,9 @@ func (c *cluster) spawn(n *node, env ...string) error {
 	binary, more := c.command(n)
 	cmd := exec.Command(binary, slices.Concat(args, more, c.options.args)...)
 	cmd.Env = append(os.Environ(), clock.Variable+"="+c.clockPath(n), failpoint.Variable+"=log.before-write:1:stall:"+c.stallPath(n))
+	if c.token == nil {
+		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true") // a node of the last release would refuse the flag
+	}
 	cmd.Env = append(cmd.Env, env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := startProcess(cmd)

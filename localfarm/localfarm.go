@@ -294,6 +294,9 @@ func (c *Cluster) startProcess(i int, g *gate) error {
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
 	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.allowed, c.opt.Env)
+	if c.token == nil {
+		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true") // a node of an earlier release would refuse the flag
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	g.add(cmd)
 	// The node gets its own process group, so that Ctrl-C in a terminal reaches only the

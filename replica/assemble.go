@@ -66,6 +66,7 @@ func (n *Node) openData() (err error) {
 func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe, Memory: n.memoryShare()}
+	settings.RefuseOpen = n.cfg.RefuseOpen
 	settings.BeforeHandOver = func(ctx context.Context, handOver func(context.Context) error) error {
 		return n.dispatch.WithoutSprints(ctx, handOver)
 	}

@@ -13,14 +13,13 @@ import (
 )
 
 // Check returns the mistakes that would keep a node from starting or from finding its farm, as
-// joined errors. open reports whether the node would accept everybody. Check writes nothing and
-// calls no other node. The node may be running.
-func Check(cfg Config) (open bool, err error) {
+// joined errors. Check writes nothing and calls no other node. The node may be running.
+func Check(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
-		return false, err
+		return err
 	}
-	secured, dataErr := folder.Check(cfg.Data, cfg.ID, cfg.LogStore)
-	return cfg.Token == nil && !secured, errors.Join(checkLimits(cfg.Data), dataErr, cfg.checkListeners(), cfg.checkPeers())
+	_, dataErr := folder.Check(cfg.Data, cfg.ID, cfg.LogStore)
+	return errors.Join(checkLimits(cfg.Data), dataErr, cfg.checkSecret(), cfg.checkListeners(), cfg.checkPeers())
 }
 
 // checkListeners listens at all addresses at the same time. While the node runs, it is no mistake

@@ -51,6 +51,8 @@ type Config struct {
 	// Token is the secret of a new secured farm, or a token with which the node can join a secured
 	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open.
 	Token *credential.Token
+	// RefuseOpen keeps a node without Token from founding a farm. It can still join an open farm, or continue one.
+	RefuseOpen bool
 	// Labels are the labels of the node's worker. Tasks that need a label run only on workers
 	// that have it. Package label defines which labels are valid.
 	Labels map[string]string

@@ -104,6 +104,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := checkLimits(cfg.Data); err != nil {
 		return nil, err
 	}
+	if err := refuseOpenFarm(ctx, cfg); err != nil {
+		return nil, err
+	}
 	if err := refuseOlderNodes(ctx, cfg); err != nil {
 		return nil, err
 	}

@@ -29,8 +29,9 @@ func TestNodeCheck(t *testing.T) {
 			t.Errorf("%s: got %+v, want exit code %d with %q", args, r, code, want)
 		}
 	}
-	check("", 0, "the farm is open")
-	check("--cpus 3 --memory 5GiB --resource gpu=0,2", 0, "the node offers slots=3 cpus=3 memory=5GiB gpu=2")
+	check("", exitUsage, "a new farm needs a secret")
+	check("--open", 0, "")
+	check("--open --cpus 3 --memory 5GiB --resource gpu=0,2", 0, "the node offers slots=3 cpus=3 memory=5GiB gpu=2")
 	for _, c := range [][2]string{
 		{"--cpus 4097", "1 to 4096 CPUs"},
 		{"--no-resources --memory 1GiB", "offers nothing"},

@@ -31,11 +31,11 @@ func startNode(ctx context.Context, t *testing.T, crashPoint string, args ...str
 	return startNodeWith(ctx, t, failpoint.Variable+"="+crashPoint, args...)
 }
 
-// startNodeWith starts a node with one more environment variable.
+// startNodeWith starts a node with one more environment variable. Without --secret, its farm is open.
 func startNodeWith(ctx context.Context, t *testing.T, variable string, args ...string) *runningNode {
 	t.Helper()
 	n := &runningNode{Cmd: farmProcess(ctx, t.TempDir(), append([]string{"node"}, args...)...), ready: make(chan string, 1)}
-	n.Env = append(n.Env, variable)
+	n.Env = append(n.Env, "FARM_NODE_OPEN=true", variable)
 	n.Stderr = &n.errs
 	out, err := n.StdoutPipe()
 	if err == nil {
@@ -132,7 +132,7 @@ func TestNodesOnARealFarm(t *testing.T) {
 // nodeWithLimit returns a "farm node" command with a limit that the shell sets.
 func nodeWithLimit(ctx context.Context, dir, limit string) *exec.Cmd {
 	cmd := farmProcess(ctx, dir)
-	cmd.Path, cmd.Args = "/bin/sh", []string{"sh", "-c", limit + ` && exec "$0" node --data data --listen 127.0.0.1:0 --raft 127.0.0.1:0`, os.Args[0]}
+	cmd.Path, cmd.Args = "/bin/sh", []string{"sh", "-c", limit + ` && exec "$0" node --open --data data --listen 127.0.0.1:0 --raft 127.0.0.1:0`, os.Args[0]}
 	return cmd
 }
 

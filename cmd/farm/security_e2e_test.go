@@ -171,8 +171,7 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
 	ports := portstest.Reserve(t, 3)
-	node := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1])
-	awaitReady(t, node)
+	awaitReady(t, startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
 	u := newUser(t, "FARM_ADDR="+ports[0])
 	u.want(0, "open: everybody", "status")
 	u.want(exitRefused, "farm secure", "token", "create")
@@ -181,11 +180,6 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 	// 0.0.0.0 reaches this machine, but gRPC would use the proxy for it. Nothing listens at the proxy.
 	_, port, _ := net.SplitHostPort(ports[0])
 	newUser(t, "HTTPS_PROXY=http://"+ports[2], "NO_PROXY=", "no_proxy=").want(0, "", "ns", "list", "--addr", "0.0.0.0:"+port)
-
-	node.stop()
-	if !strings.Contains(node.errs.String(), "this farm is open") {
-		t.Errorf("the node has not warned:\n%s", &node.errs)
-	}
 }
 
 func TestLocalFarmIsOnlyForItsUser(t *testing.T) {

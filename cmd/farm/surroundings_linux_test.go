@@ -42,7 +42,7 @@ type surroundedNode struct {
 }
 
 // nodeLine is the shell's command for a node on free ports.
-const nodeLine = `"$0" node --data data --slots 1 --listen 127.0.0.1:0 --raft 127.0.0.1:0 `
+const nodeLine = `"$0" node --open --data data --slots 1 --listen 127.0.0.1:0 --raft 127.0.0.1:0 `
 
 // launchNode runs a line of the shell that ends by becoming a node.
 func launchNode(t *testing.T, dir, line string, prepare func(*exec.Cmd)) *surroundedNode {

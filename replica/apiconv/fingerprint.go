@@ -80,9 +80,11 @@ func NamedFilesLeft(c *api.Complete) chunk.Hash {
 	return hashOfStates(left.GetStates())
 }
 
-// showNamedFiles adds to the description of a task what a client needs to continue its job.
-func showNamedFiles(v *api.Task, s *scheduler.State, t *scheduler.TaskRecord, w *api.Work) {
-	v.Named, v.Superseded = w.Named, len(w.Purpose) > 0 && s.Superseded(t)
+// showNamedFiles adds to the description of a task what a client with the token by needs to continue its job.
+func showNamedFiles(v *api.Task, s *scheduler.State, t *scheduler.TaskRecord, w *api.Work, by string) {
+	v.Superseded = len(w.Purpose) > 0 && s.Superseded(t)
+	hideEnvironment(w, viewer(s, by), t.By, t.Options)
+	v.Named = w.Named
 }
 
 // hashOfStates returns zero for an empty list.

@@ -55,7 +55,7 @@ func (o *Operation) Explain(r scheduler.Result) scheduler.Result {
 func OperationOf(c *api.Call) *Operation {
 	switch op := c.Op.(type) {
 	case *api.Call_GetTask:
-		return &Operation{Reply: getTask(op.GetTask)}
+		return &Operation{Reply: getTask(op.GetTask, c.By)}
 	case *api.Call_ListTasks:
 		return &Operation{Reply: listTasks(op.ListTasks)}
 	case *api.Call_ListMessages:
@@ -90,7 +90,7 @@ func OperationOf(c *api.Call) *Operation {
 		if op.ListMapTasks.GetSkipGap() {
 			return &Operation{Reply: skipGap(op.ListMapTasks)}
 		}
-		return &Operation{Reply: listMapTasks(op.ListMapTasks)}
+		return &Operation{Reply: listMapTasks(op.ListMapTasks, c.By)}
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}
 
@@ -111,11 +111,11 @@ func OperationOf(c *api.Call) *Operation {
 		return putScheduleOperation(op.PutSchedule, c.By)
 	case *api.Call_ChangeSchedule:
 		q := op.ChangeSchedule
-		return &Operation{Reply: changedSchedule(q), Removes: changes[q.Change] == scheduler.Remove, Command: func(s *scheduler.State, now int64) (scheduler.Command, error) {
+		return &Operation{Reply: changedSchedule(q, c.By), Removes: changes[q.Change] == scheduler.Remove, Command: func(s *scheduler.State, now int64) (scheduler.Command, error) {
 			return changeSchedule(q, s.Schedule(q.Name), now)
 		}}
 	case *api.Call_GetSchedule:
-		return &Operation{Reply: showSchedule(op.GetSchedule.Name)}
+		return &Operation{Reply: showSchedule(op.GetSchedule.Name, c.By)}
 	case *api.Call_ListSchedules:
 		return &Operation{Reply: func(s *scheduler.State) *api.Reply {
 			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s, c.By)}}}
@@ -134,7 +134,7 @@ func Failure(code api.Code, format string, args ...any) *api.Reply {
 func taskReply(t *api.Task) *api.Reply { return &api.Reply{Result: &api.Reply_Task{Task: t}} }
 
 // ShowTask returns a view of a task.
-func ShowTask(id string) View { return getTask(&api.GetTask{Id: id}) }
+func ShowTask(id string) View { return getTask(&api.GetTask{Id: id}, "") }
 
 // showRetried returns a view of a task whose retry was accepted. The retry of a task that has failed
 // in a stretch removes it, because its loop will create that work again.
@@ -147,7 +147,7 @@ func showRetried(id string) View {
 	}
 }
 
-func getTask(q *api.GetTask) View {
+func getTask(q *api.GetTask, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		t := s.Task(q.Id)
 		if t == nil {
@@ -163,7 +163,7 @@ func getTask(q *api.GetTask) View {
 		if q.Inputs && t.Kind == scheduler.Run {
 			if work, err := Work(t); err == nil {
 				showInputs(v, work)
-				showNamedFiles(v, s, t, work)
+				showNamedFiles(v, s, t, work, by)
 			}
 		}
 		return taskReply(v)
@@ -313,19 +313,21 @@ func listQueues(name string) View {
 	}
 }
 
-func showSchedule(name string) View {
+func showSchedule(name, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		x := s.Schedule(name)
 		if x == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no schedule %s", name)
 		}
-		return &api.Reply{Result: &api.Reply_Schedule{Schedule: ownedSchedule(s, x)}}
+		v := ownedSchedule(s, x)
+		hideEnvironment(v.Task.Work, viewer(s, by), x.By, x.Task.Options)
+		return &api.Reply{Result: &api.Reply_Schedule{Schedule: v}}
 	}
 }
 
 // changedSchedule returns a view of the result of a change: the task that the change submitted, the
 // name of the removed schedule, or the changed schedule.
-func changedSchedule(q *api.ChangeSchedule) View {
+func changedSchedule(q *api.ChangeSchedule, by string) View {
 	switch changes[q.Change] {
 	case scheduler.RunNow:
 		return showRun(q.Name, scheduler.RunID(q.Name, q.Id))
@@ -334,7 +336,7 @@ func changedSchedule(q *api.ChangeSchedule) View {
 			return &api.Reply{Result: &api.Reply_Schedule{Schedule: &api.Schedule{Name: q.Name}}}
 		}
 	}
-	return showSchedule(q.Name)
+	return showSchedule(q.Name, by)
 }
 
 // showRun returns a view of the task that a schedule has submitted on request, or of the reason why there is none.

@@ -139,7 +139,7 @@ func RewindSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, 
 // putScheduleOperation returns the operation that creates or changes a schedule for the token by.
 func putScheduleOperation(q *api.PutSchedule, by string) *Operation {
 	name := q.GetSchedule().GetName()
-	o := &Operation{Reply: showSchedule(name)}
+	o := &Operation{Reply: showSchedule(name, by)}
 	o.Command = func(s *scheduler.State, now int64) (scheduler.Command, error) {
 		old := s.Schedule(name)
 		c, err := putSchedule(q, old, now)

@@ -41,6 +41,7 @@ func getWork(id, by string) View {
 		if err != nil {
 			return Failure(api.Code_INVALID, "%v", err)
 		}
+		hideEnvironment(v.Work, viewer(s, by), t.By, t.Options)
 		if job != nil {
 			v.Attached = attachedSizes(s.AttachmentsOf(t))
 		} else {
@@ -88,7 +89,7 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 
 // listMapTasks returns a view of consecutive tasks of a map. The ID of each task contains the position
 // of its first input, so the number of its inputs leads to the next one.
-func listMapTasks(q *api.ListMapTasks) View {
+func listMapTasks(q *api.ListMapTasks, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(q.Job)
 		if job == nil {
@@ -104,7 +105,7 @@ func listMapTasks(q *api.ListMapTasks) View {
 			showInputs(v, work)
 			v.First, v.Stdout, v.Stderr = first, nil, nil
 			v.StdoutEnd, v.StderrEnd = nil, nil
-			showNamedFiles(v, s, t, work)
+			showNamedFiles(v, s, t, work, by)
 			list.Tasks = append(list.Tasks, v)
 			first, size = first+uint64(len(work.Inputs)), size+t.BodyBytes()+len(t.Outcome)+len(v.Files.GetHashes())+len(v.LargeResult.GetHashes())
 		}

@@ -124,7 +124,7 @@ func (s *Site) createTokens() {
 		string(regexp.MustCompile(`farm token create .*>web.token`).Find(readme)),
 	}
 	for _, line := range append(lines, "farm token create --worker --expires never >worker.token") {
-		if out, err := s.command("admin", "sh", "-c", "umask 077; ./"+line).CombinedOutput(); err != nil {
+		if out, err := s.command("admin", "sh", "-c", "./"+line).CombinedOutput(); err != nil {
 			s.t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}

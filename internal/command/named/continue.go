@@ -21,6 +21,7 @@ type use struct {
 
 // RecordUses tells Changed of a task of the job, which need not have ended. Call it at most once for each task.
 func (f *Finder) RecordUses(t *api.Task) {
+	f.restoreValues(t.Named)
 	left := t.GetLeft()
 	for i, file := range t.Named {
 		u, known := f.uses[file.Path]
@@ -34,6 +35,7 @@ func (f *Finder) RecordUses(t *api.Task) {
 // Changed returns the path of a file that has changed since a task of the job has succeeded, or "". alone means that the job has no
 // other task. The only error is the cause of ctx.
 func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (string, error) {
+	f.restoreValues(t.Named)
 	left := t.GetLeft()
 	lacksNames := len(t.Named) == 0 && len(f.common) > 0
 	if lacksNames || len(left.GetStates()) != len(t.Named) || len(left.GetWritten()) != len(t.Named) {

@@ -56,6 +56,12 @@ func readIdentity(dir string) (me identity, err error) {
 	return me, nil
 }
 
+// IsNew reports whether no node has used a data folder, which need not exist.
+func IsNew(dir string) bool {
+	_, err := readIdentity(dir)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // readUsedIdentity is readIdentity for a folder that must have one. The error can be ErrNoNode.
 func readUsedIdentity(dir string) (identity, error) {
 	me, err := readIdentity(dir)

@@ -44,6 +44,9 @@ func (n *Members) joinOrFound(ctx context.Context) error {
 	if n.store.Raft.Bootstrapped() {
 		return n.rejoin(ctx)
 	}
+	if n.lacksSecret() && len(n.cfg.Join) == 0 {
+		return ErrNoSecret
+	}
 	waiting := background.NewReminder(n.log, "this node is not a member of a farm yet")
 	for begun := time.Now(); ; {
 		done, err := n.tryJoinOrFound(ctx)
@@ -102,6 +105,9 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	}
 	if n.cfg.BootstrapExpect == 0 {
 		return false, fmt.Errorf("no node of --join is a member of a farm, and without --bootstrap-expect this node founds none%s", noAnswer(silent))
+	}
+	if n.lacksSecret() { // it waits, because its farm may return
+		return false, fmt.Errorf("no node of --join is a member of a farm%s; %w", noAnswer(silent), ErrNoSecret)
 	}
 	if len(servers) < n.cfg.BootstrapExpect {
 		return false, fmt.Errorf("found %d of the %d nodes that --bootstrap-expect requires%s", len(servers), n.cfg.BootstrapExpect, noAnswer(silent))

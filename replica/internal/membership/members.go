@@ -63,6 +63,7 @@ type Members struct {
 type Config struct {
 	Join            []string // API addresses of nodes of the cluster
 	BootstrapExpect int      // number of nodes that found a new cluster together
+	RefuseOpen      bool     // the operator has not asked for an open farm; see founding.go
 	Level           uint64   // highest feature level that the node agrees to
 	Version         string
 	Heartbeat       time.Duration // heartbeat timeout of raft

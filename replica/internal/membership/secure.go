@@ -94,9 +94,9 @@ func (n *Members) AwaitSpread(ctx context.Context, all bool) (late string) {
 	return ""
 }
 
-// warnIfOpen tells the operator if the node accepts callers without a token.
+// warnIfOpen tells the operator if the node accepts callers without a token, although its settings do not say so.
 func (n *Members) warnIfOpen() {
-	if n.keys.Stage() < scheduler.StageSecured {
+	if n.cfg.RefuseOpen && n.keys.Stage() < scheduler.StageSecured {
 		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
 	}
 }

@@ -230,7 +230,7 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refus
 	}
 	limited, result := r.check(s, c.By)
 	if result.Code != scheduler.OK {
-		return nil, errs.API(api.Code_DENIED, "%s", result.Detail)
+		return nil, errs.API(api.Code_DENIED, "%s", ExplainTakenID(s, limited, c, result).Detail)
 	}
 	if OnlyCalls(limited) {
 		return limited, checkWorkOfCaller(limited, c.GetSubmit().GetWork())

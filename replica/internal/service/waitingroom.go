@@ -276,7 +276,7 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
-	refuse(c, r)
+	n.refuse(c, r)
 }
 
 // cancelTask cancels a task and its earlier submissions. Each of them is either in the waiting room, or in the

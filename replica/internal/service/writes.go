@@ -9,6 +9,7 @@ import (
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -139,12 +140,12 @@ func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r schedul
 	case o.Accepted(r):
 		n.show(c, o.Reply)
 	default:
-		refuse(c, o.Explain(r))
+		n.refuse(c, o.Explain(r))
 	}
 }
 
 // refuse answers a call that can have attachments with the refusal of its command.
-func refuse(c *route.Call, r scheduler.Result) {
+func (n *Service) refuse(c *route.Call, r scheduler.Result) {
 	if r.Code == scheduler.Missing {
 		c.FailWith(wording.MissingChunks(r.Detail))
 		return
@@ -152,6 +153,9 @@ func refuse(c *route.Call, r scheduler.Result) {
 	if r.JobStopped {
 		c.FailWith(apiconv.JobStopped(r))
 		return
+	}
+	if r.Code == scheduler.Denied {
+		n.store.FSM.View(func(s *scheduler.State) { r = security.ExplainTakenID(s, c.Limited, c.Call, r) })
 	}
 	c.Refuse(r)
 }

@@ -95,7 +95,7 @@ func TestImage(t *testing.T) {
 	testcmd.Run(t, dir, "tar", "xf", archive)
 	testcmd.Run(t, dir, "umoci", "raw", "unpack", "--image", ".:1.2.0", "root") // checks all digests
 	addresses := freeAddresses(2)
-	cmd := exec.Command("chroot", "--userspec", image.Config.User, "root", image.Config.Entrypoint[0], "node", "--check", "--listen", addresses[0], "--raft", addresses[1])
+	cmd := exec.Command("chroot", "--userspec", image.Config.User, "root", image.Config.Entrypoint[0], "node", "--check", "--open", "--listen", addresses[0], "--raft", addresses[1])
 	cmd.Dir, cmd.Env = dir, image.Config.Env
 	testcmd.Contains(t, testcmd.Output(t, cmd), "ok data=/var/lib/farm/data")
 }

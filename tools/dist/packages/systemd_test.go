@@ -41,7 +41,7 @@ func TestUnitIsValidAndHardened(t *testing.T) {
 // The Go runtime ends a process in the same way after SIGABRT and after a panic.
 func TestUnitRestartsACrashedNode(t *testing.T) {
 	unit, a := testcmd.Read(t, unpacked(t, "packaging/farm.service")), freeAddresses(3)
-	node := exec.Command("sh", "-c", `ulimit -c 0; exec "$@"`, "sh", unpacked(t, "farm"), "node", "--data", t.TempDir(), "--listen", a[0], "--raft", a[1], "--http", a[2])
+	node := exec.Command("sh", "-c", `ulimit -c 0; exec "$@"`, "sh", unpacked(t, "farm"), "node", "--open", "--data", t.TempDir(), "--listen", a[0], "--raft", a[1], "--http", a[2])
 	node.Env = append(unitValues(unit, "Environment"), "PATH=/usr/bin")
 	start(t, node)
 	awaitStatus(t, "http://"+a[2]+"/livez", http.StatusOK)
@@ -92,7 +92,7 @@ func checkCalls(t *testing.T, unit, log string) {
 func TestUnitAllowsTheSandbox(t *testing.T) {
 	testcmd.Need(t, "systemd-analyze", "strace")
 	farm, a, log := unpacked(t, "farm"), freeAddresses(3), filepath.Join(t.TempDir(), "calls")
-	start(t, exec.Command("strace", "--follow-forks", "--output", log, farm, "node", "--data", t.TempDir(), "--listen", a[0], "--raft", a[1], "--http", a[2]))
+	start(t, exec.Command("strace", "--follow-forks", "--output", log, farm, "node", "--open", "--data", t.TempDir(), "--listen", a[0], "--raft", a[1], "--http", a[2]))
 	awaitStatus(t, "http://"+a[2]+"/readyz", http.StatusOK)
 	awaitStatus(t, "http://"+a[2]+"/metrics", http.StatusOK)
 	testcmd.Contains(t, testcmd.Run(t, "", farm, "exec", "--addr", a[0], "c0", "6*7"), "42")

@@ -55,6 +55,9 @@ func (a *actions) runSecure(ctx context.Context, client *tasks.Client, mixed boo
 
 // createFirstToken prints and stores the first token of an open farm, and returns a client with it.
 func (a *actions) createFirstToken(ctx context.Context, open *tasks.Client) (*tasks.Client, error) {
+	if err := a.io.MakeOutPrivate(); err != nil {
+		return nil, err
+	}
 	text, err := open.Secure(ctx)
 	if err != nil {
 		return nil, err

@@ -93,6 +93,9 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 				o.Role = tasks.RoleRun
 			}
 			o.Name = strings.Join(args, "")
+			if err := a.io.MakeOutPrivate(); err != nil {
+				return err
+			}
 			text, info, err := conn.CreateToken(ctx, o)
 			if err != nil {
 				return err

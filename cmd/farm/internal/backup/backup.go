@@ -106,7 +106,9 @@ func (f runningFarm) SaveInFolder(ctx context.Context, dir string, keep int, key
 func (a *actions) save(ctx context.Context, farm saver, c *cli.Context, path string, keys []backup.AgeKey) (d *backup.Description, file string, err error) {
 	switch {
 	case path == "-":
-		d, err = farm.Save(ctx, a.io.Out, keys...)
+		if err = a.io.MakeOutPrivate(); err == nil {
+			d, err = farm.Save(ctx, a.io.Out, keys...)
+		}
 		path = "standard output"
 	case c.IsSet("keep") || connect.IsFolder(path) || strings.HasSuffix(path, "/"):
 		d, path, err = farm.SaveInFolder(ctx, path, c.Int("keep"), keys...)

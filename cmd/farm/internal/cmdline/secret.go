@@ -22,6 +22,9 @@ func WriteSecret(streams *console.Streams, token func(*cli.Context) (string, err
 			return err
 		}
 		if args[0] == "-" {
+			if err := streams.MakeOutPrivate(); err != nil {
+				return err
+			}
 			fmt.Fprintln(streams.Out, text)
 			return nil
 		}

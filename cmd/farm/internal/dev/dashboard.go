@@ -43,6 +43,9 @@ func (a *actions) dashboardCommand() *cli.Command {
 			if port != 0 && remote != "" {
 				return cmdline.UsageErrorf("dashboard: use either --port or --url")
 			}
+			if err := a.io.MakeOutPrivate(); err != nil { // the link has the rights of the token
+				return err
+			}
 			if remote != "" {
 				return a.printRemoteLink(c.Context, c.String("addr"), remote)
 			}

@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/sys/atomicfile"
 	"farm/internal/resources/offer"
 	"farm/internal/work/bug"
 	"farm/localfarm"
@@ -211,6 +212,10 @@ func (a *actions) continueHeld(ctx context.Context, c *localfarm.Cluster) error 
 // startDevDashboard serves the dashboard of a local farm until stop. The link goes to standard
 // error, because scripts read the addresses from standard output.
 func (a *actions) startDevDashboard(ctx context.Context, c *localfarm.Cluster) (stop func()) {
+	if err := atomicfile.MakePrivate(a.io.Err); err != nil { // the link has all rights
+		a.io.Message(`%v; "farm dashboard" prints a link to the dashboard`, err)
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {

@@ -58,7 +58,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{taskFilters, "Selection by origin", "job queue key ns handler method source label parent by"},
 
 	{"dev", "Nodes", "n dir open log-store kill-every"},
-	{"node", "Cluster", "id listen raft advertise advertise-raft join bootstrap-expect secret token patience hold-level"},
+	{"node", "Cluster", "id listen raft advertise advertise-raft join bootstrap-expect secret token open patience hold-level"},
 	{"node", "Storage", "data log-store snapshot-entries snapshot-every"},
 	{"worker", "Joining", "join token-file token ssh slurm allocations name"},
 	{machines, "Capacity", "slots cpus memory own-memory resource label no-work no-resources"},

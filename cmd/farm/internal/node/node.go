@@ -53,13 +53,13 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 	return &cli.Command{
 		Name:        "node",
 		Usage:       "run a node, or list, drain, remove and recover nodes",
-		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3] [--secret FILE]\nfarm node --config FILE [--check]\nfarm node VERB [flags] [args]",
+		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3] [--secret FILE | --open]\nfarm node --config FILE [--check]\nfarm node VERB [flags] [args]",
 		Subcommands: append(verbs, a.nodeRecoverCommand()),
 		Description: "Use the same command line for the first start and for each later one. To start a new cluster, give all of its " +
 			"nodes the same --join, with the --listen addresses of all, and --bootstrap-expect. Nodes whose addresses have " +
 			"changed find each other through --join.\n\n" +
-			"Give all nodes of a new farm the same --secret. Without it the farm is open: everybody who reaches its addresses can " +
-			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.\n\n" +
+			"Give all nodes of a new farm the same --secret. Later nodes join with that secret, or with --token. A member no longer needs " +
+			"either flag. Without a secret, a node founds a farm only with --open: everybody who reaches its addresses can then run code.\n\n" +
 			"Settings: Each flag is also an environment variable, such as FARM_NODE_BOOTSTRAP_EXPECT=3, and a line in the file of --config, " +
 			"such as bootstrap-expect = 3. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
@@ -74,6 +74,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			&cli.IntFlag{Name: "bootstrap-expect", Usage: "start a new cluster as soon as `N` nodes have found each other", Destination: &o.BootstrapExpect},
 			&cli.StringFlag{Name: "secret", Aliases: []string{"token-file"}, Usage: "start or join a secured farm with the secret or token in `FILE` (\"farm secret create\")"},
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN` (\"farm token create --node\")"},
+			&cli.BoolFlag{Name: "open", Usage: "without a secret, start a farm that accepts everybody; a secured farm stays secured"},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.Slots},
 			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this node, and leave them to workers", Destination: &o.NoWork},
 			&cli.BoolFlag{Name: "await-input", Hidden: true, Usage: "admit workers only after a byte has arrived on standard input", Destination: &o.awaitsInput},
@@ -121,6 +122,7 @@ func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
 	var tokenErr, joinErr, workErr error
 	hideToken(c, &o.Allow, "secret")
 	o.Token, tokenErr = cmdline.TokenFromFlags(c, "secret")
+	o.RefuseOpen = !c.Bool("open")
 	if c.String("join") != "" {
 		o.Join, joinErr = connect.SplitAddrs(c.String("join"))
 	}
@@ -147,6 +149,10 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	limitHeap(ctx, machine.Own())
 	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
+	if errors.Is(err, replica.ErrDataInUse) {
+		// The exit code of a refusal would keep systemd from starting the node again when the folder is free.
+		return errors.New(err.Error())
+	}
 	if err != nil {
 		return err
 	}

@@ -12,12 +12,8 @@ import (
 
 // checkNode is "farm node --check" for valid options. ignored has the unknown environment variables.
 func (a *actions) checkNode(o *nodeOptions, ignored []error) error {
-	open, err := replica.Check(o.Config)
-	if err := errors.Join(append(ignored, err)...); err != nil {
+	if err := errors.Join(append(ignored, replica.Check(o.Config))...); err != nil {
 		return a.reportMistakes(err)
-	}
-	if open {
-		a.io.Message("without --secret or --token the farm is open: everybody who reaches it can run code")
 	}
 	if o.offer.CPUs > 0 {
 		a.io.Message("this process may use %v; the node offers %s", offer.Detect(), describeOffer(o.Slots, o.offer))

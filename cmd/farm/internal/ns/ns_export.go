@@ -48,6 +48,9 @@ func (a *actions) runNsExport(ctx context.Context, conn *connect.Connection, nam
 	}
 	e := &namespace.Export{Name: name, Version: held.Version, Items: held.Items}
 	if file == "-" {
+		if err := a.io.MakeOutPrivate(); err != nil {
+			return err
+		}
 		return e.Write(a.io.Out)
 	}
 	size, err := writeExport(e, file)

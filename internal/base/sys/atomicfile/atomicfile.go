@@ -50,7 +50,10 @@ func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	}
 	for _, f := range []*os.File{os.Stdout, os.Stderr} { // as in /dev/stdout
 		if own, err := f.Stat(); err == nil && os.SameFile(old, own) {
-			return &File{File: f, shared: true}, nil
+			if perm == 0o600 {
+				err = MakePrivate(f)
+			}
+			return &File{File: f, shared: true}, err
 		}
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0) // fails if it is write-protected

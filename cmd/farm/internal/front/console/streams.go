@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"farm/internal/base/sys/atomicfile"
 )
 
 // Streams has the inputs and outputs of a command, and the properties of their terminals.
@@ -101,6 +103,15 @@ func (s *Streams) WritesTo(file os.FileInfo) bool {
 		}
 	}
 	return false
+}
+
+// MakeOutPrivate prepares standard output for a token, a key or a backup. Call it before the farm
+// creates a secret that it cannot show again.
+func (s *Streams) MakeOutPrivate() error {
+	if out, ok := s.Out.(*reportingWriter); ok {
+		return atomicfile.MakePrivate(out.w)
+	}
+	return atomicfile.MakePrivate(s.Out)
 }
 
 // Message writes a message to standard error.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"farm/internal/work/remark"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -76,7 +77,8 @@ func StepResumeValue(r *tasks.StepReport) string {
 // interface may then advise --resume, which would complete the earlier step with other code.
 func IsIDConflict(err error) bool {
 	_, hasRun := errors.AsType[*tasks.TaskError](err)
-	return !hasRun && errors.Is(err, tasks.ErrConflict)
+	isOfOtherToken := errors.Is(err, tasks.ErrDenied) && wording.IsUsedID(err)
+	return !hasRun && (errors.Is(err, tasks.ErrConflict) || isOfOtherToken)
 }
 
 // Resumed returns the view for a value of --resume, or nil if that is empty.
