@@ -12966,8 +12966,9 @@ type NodeInfo struct {
 	TrustVersion  uint64        `protobuf:"varint,181,opt,name=trust_version,json=trustVersion,proto3" json:"trust_version,omitempty"` // version of the farm's keys that the node uses and has stored
 	NearLimits    []*LimitUsage `protobuf:"bytes,210,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`        // limits of the node that are nearly reached
 	Copies        *CopiesReport `protobuf:"bytes,1250,opt,name=copies,proto3" json:"copies,omitempty"`
-	Memory        uint64        `protobuf:"varint,64,opt,name=memory,proto3" json:"memory,omitempty"`               // bytes that the system lets the node use; 0 if that is unknown
-	CutOff        bool          `protobuf:"varint,65,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"` // the node has not reached its leader for some time
+	Memory        uint64        `protobuf:"varint,64,opt,name=memory,proto3" json:"memory,omitempty"`                                 // bytes that the system lets the node use; 0 if that is unknown
+	CutOff        bool          `protobuf:"varint,65,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`                   // the node has not reached its leader for some time
+	SinceRestart  int64         `protobuf:"varint,84,opt,name=since_restart,json=sinceRestart,proto3" json:"since_restart,omitempty"` // nanoseconds for which the node has run; 0 if this is its first start
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13224,6 +13225,13 @@ func (x *NodeInfo) GetCutOff() bool {
 		return x.CutOff
 	}
 	return false
+}
+
+func (x *NodeInfo) GetSinceRestart() int64 {
+	if x != nil {
+		return x.SinceRestart
+	}
+	return 0
 }
 
 // CopiesReport describes the chunks that the state has in files, and that a node lacks or has found damaged.
@@ -22159,7 +22167,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03max\x18\x04 \x01(\x04R\x03max\"%\n" +
 	"\rConfirmBackup\x12\x14\n" +
 	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\t\n" +
-	"\aUnpause\"\xed\x06\n" +
+	"\aUnpause\"\x92\a\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -22198,7 +22206,8 @@ const file_farm_proto_rawDesc = "" +
 	"nearLimits\x12.\n" +
 	"\x06copies\x18\xe2\t \x01(\v2\x15.farm.v1.CopiesReportR\x06copies\x12\x16\n" +
 	"\x06memory\x18@ \x01(\x04R\x06memory\x12\x17\n" +
-	"\acut_off\x18A \x01(\bR\x06cutOff\"\x93\x01\n" +
+	"\acut_off\x18A \x01(\bR\x06cutOff\x12#\n" +
+	"\rsince_restart\x18T \x01(\x03R\fsinceRestart\"\x93\x01\n" +
 	"\fCopiesReport\x12\x18\n" +
 	"\achecked\x18\x01 \x01(\x04R\achecked\x12\x18\n" +
 	"\alacking\x18\x02 \x01(\x04R\alacking\x12\x16\n" +

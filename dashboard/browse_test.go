@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -193,10 +194,12 @@ func TestQueuesSchedulesAndWorkers(t *testing.T) {
 	name := tasks.NewID()
 	b.open("queue?name=" + name)
 	b.fill("[name=rate]", "fast")
+	b.fill("[name=key-concurrency]", "2")
 	b.press("#limits", "Save")
 	b.see(".notice.bad", "fast")
+	b.see("#live", "Live") // an update must not clear the form either
+	b.until("$('[name=rate]').value == 'fast'")
 	b.fill("[name=rate]", "10/s")
-	b.fill("[name=key-concurrency]", "2")
 	b.press("#limits", "Save")
 	b.see(".notice", "saved")
 	b.press("main", "Pause")
@@ -243,4 +246,18 @@ func TestDashboardOfANodeBehindAProxy(t *testing.T) {
 	b.see("#live", "Live")
 	must(f.RemoveToken(t.Context(), id))(t)
 	b.until("$('h1').innerText == 'Forbidden' || $('#live').innerText.includes('Signed out')")
+}
+
+func TestLongNameOfAQueueFitsAPhone(t *testing.T) {
+	tier.Nightly(t)
+	b, f := newTab(t)
+	queue := strings.Repeat("w", 64)
+	check(t, f.PauseQueue(t.Context(), queue))
+	must(f.Submit(t.Context(), tasks.Task{Source: "1", Queue: queue}))(t)
+	defer func() { check(t, f.ResumeQueue(t.Context(), queue)) }()
+	for _, page := range []string{"", "tasks?queue=" + queue, "queues", "queue?name=" + queue} {
+		b.open(page)
+		b.see("main", queue)
+		b.audit("long-queue")
+	}
 }

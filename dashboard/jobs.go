@@ -15,6 +15,7 @@ import (
 const (
 	maxJobs      = 1000 // newest jobs in the list
 	chartResults = 1000 // results of a job that a page reads and draws
+	maxFailures  = 1000 // failed and cancelled inputs that it reads
 )
 
 // jobRow is a job with its progress, in inputs or else in tasks.
@@ -112,6 +113,7 @@ type jobData struct {
 	jobRow
 	Options  *tasks.Task // see tasks.Client.MapOptions
 	Failures *jobFailures
+	Output   []taskOutput
 	Results  *jobResults // nil if the job is not a map, or farm no longer keeps its tasks
 	Sum      *display    // value of the newest fold task; nil if there is none, or if it is wrong
 }
@@ -152,6 +154,9 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 		})
 		return err
 	}, func() (err error) {
+		d.Output, err = v.outputOfJob(ctx, j)
+		return err
+	}, func() (err error) {
 		d.Options, err = cached(ctx, v.account, "options"+key, lifetime, func(ctx context.Context) (*tasks.Task, error) {
 			return v.client.MapOptions(ctx, j.ID)
 		})
@@ -176,9 +181,11 @@ func loadTotal(ctx context.Context, c *tasks.Client, j *tasks.Job) (*display, er
 	return resultDisplay(t, maxText), nil
 }
 
+// jobFailures has the first inputs that have no result.
 type jobFailures struct {
-	Rows []failedInput
-	More bool
+	Failed    []failedInput
+	Cancelled []failedInput // such as the rest of a job that has stopped early
+	More      bool
 }
 
 type failedInput struct {
@@ -188,20 +195,36 @@ type failedInput struct {
 }
 
 func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailures, error) {
-	list := &jobFailures{}
+	list, read := &jobFailures{}, 0
 	for f, err := range c.JobHandle(job).Failures(ctx) {
-		if errors.Is(err, tasks.ErrIncomplete) { // the page says so at its top
-			break
-		}
-		list.More = errors.Is(err, tasks.ErrNotFound) || len(list.Rows) == PageRows
-		if list.More {
-			break
-		} else if err != nil {
+		switch {
+		case errors.Is(err, tasks.ErrIncomplete): // the page says so at its top
+			return list, nil
+		case errors.Is(err, tasks.ErrNotFound), read == maxFailures:
+			list.More = true
+			return list, nil
+		case err != nil:
 			return nil, err
 		}
-		list.Rows = append(list.Rows, failedInput{f.Position, f.Fold, f.Joined, f.Task, clip(string(f.Input), maxLine), failureLine(f.Err.Error())})
+		read++
+		list.add(f)
 	}
 	return list, nil
+}
+
+func (l *jobFailures) add(f *tasks.InputError) {
+	rows := &l.Failed
+	if errors.Is(f.Err, tasks.ErrCancelled) {
+		rows = &l.Cancelled
+	}
+	if len(*rows) == PageRows {
+		l.More = true
+		return
+	}
+	*rows = append(*rows, failedInput{
+		Position: f.Position, Fold: f.Fold, Joined: f.Joined, Task: f.Task,
+		Input: clip(string(f.Input), maxLine), Error: failureLine(f.Err.Error()),
+	})
 }
 
 type jobResults struct {

@@ -134,3 +134,14 @@ func TestFailureLine(t *testing.T) {
 		}
 	}
 }
+
+func TestCancelledInputsAreNoFailures(t *testing.T) {
+	list := &jobFailures{}
+	list.add(&tasks.InputError{Task: "j.0", Input: []byte("111"), Err: &tasks.TaskError{Kind: "panic"}})
+	list.add(&tasks.InputError{Task: "j.1", Input: []byte("222"), Err: &tasks.TaskError{Kind: "cancelled"}})
+	page := renderPart(t, "job", "job-failures", &screen{Data: &jobData{Failures: list}})
+	failed, cancelled, _ := strings.Cut(page, "Cancelled inputs")
+	if !strings.Contains(failed, "111") || strings.Contains(failed, "222") || !strings.Contains(cancelled, "222") {
+		t.Error(page)
+	}
+}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"path"
 	"slices"
 	"strings"
+	"unicode"
 
 	"farm/internal/work/remark"
 	"farm/tasks"
@@ -15,25 +17,41 @@ import (
 
 func namespacesPage(ctx context.Context, v *visit) (*screen, error) {
 	find := strings.TrimSpace(v.arg("find"))
-	pattern := cmp.Or(find, "*")
-	if !strings.ContainsAny(pattern, "*?,{") {
-		pattern = "*" + pattern + "*"
-	}
+	pattern := patternFor(find)
 	first, after := address("namespaces", "find", find), v.arg("after")
 	here := address(first, "after", after)
 	found, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) (x namespaceBatch, err error) {
 		x.list, x.next, err = v.client.NamespacePage(ctx, pattern, after)
 		return x, err
 	})
-	if err != nil {
+	d := namespacesData{Find: find, After: after}
+	if statusOf(err) == http.StatusBadRequest { // keep the form, so that the user can correct it
+		d.Problem = clip(err.Error(), maxMessage)
+	} else if err != nil {
 		return nil, err
 	}
-	d := namespacesData{Find: find, After: after}
 	if found.next != "" {
 		d.Further = address(first, "after", found.next)
 	}
 	d.List, err = pageOf(v, here, found.list)
 	return &screen{Title: "Namespaces", Command: command("ns list", pattern), Every: paceFor(len(found.list)), Data: d}, err
+}
+
+// patternFor returns the selection for a search. A text that is no selection itself finds the names
+// that contain it, whatever the case of their letters.
+func patternFor(find string) string {
+	if find == "" || strings.ContainsAny(find, "*?,{[") {
+		return cmp.Or(find, "*")
+	}
+	var anyCase strings.Builder
+	for _, c := range find {
+		if lower, upper := unicode.ToLower(c), unicode.ToUpper(c); lower != upper {
+			fmt.Fprintf(&anyCase, "[%c%c]", lower, upper)
+		} else {
+			anyCase.WriteRune(c)
+		}
+	}
+	return "*" + anyCase.String() + "*"
 }
 
 // namespaceBatch is a part of the list of namespaces. The whole list could fill the memory of the node.
@@ -44,6 +62,7 @@ type namespaceBatch struct {
 
 type namespacesData struct {
 	Find    string
+	Problem string // mistake in Find
 	After   string // name after which the list begins, or empty
 	List    paged[*tasks.NamespaceInfo]
 	Further string // address of the next part, or empty

@@ -37,3 +37,18 @@ func TestLongListOfNamespaces(t *testing.T) {
 		t.Error("the last part links to a further one")
 	}
 }
+
+func TestSearchAndElementsOfANamespace(t *testing.T) {
+	tier.Gate(t)
+	f := sharedFarm(t)
+	u, name := f.signIn(t, f.nodes.Token()), "Letters-"+tasks.NewID()
+	must(f.Namespace(name).Exec(t.Context(), `import "strings"
+texts := make([]string, 60)
+texts[55] = strings.Repeat("x", 300) + "end"`))(t)
+	u.expect("namespaces?find=lETTERS", name)
+	u.expect("namespaces?find=377,", `name="find" value="377,"`, "has an empty name")
+	list := "variable?ns=" + name + "&name=texts"
+	u.expect(list+"&from=50", "element=55")
+	u.expect(list+"&element=55", strings.Repeat("x", 300)+"end", "from=50")
+	u.expect(list+"&element=60", "has no element 60")
+}

@@ -8,14 +8,20 @@ import (
 	"farm/tasks"
 )
 
-// leaderTimeout is the wait for the leader before a page shows the view of any node.
-const leaderTimeout = 4 * time.Second
+const (
+	// leaderTimeout is the wait for the leader before a page shows the view of any node.
+	leaderTimeout = 4 * time.Second
+	// restartShown is the time for which pages tell of a node's restart. A node is often back before
+	// any page has missed it, so the node itself reports the restart.
+	restartShown = 10 * time.Minute
+)
 
 // clusterHealth is the status of a farm with the figures of its pages.
 type clusterHealth struct {
 	*tasks.Status
 	Members    []memberRow
 	Answering  int // number of nodes
+	Restarts   []restart
 	Leaderless bool
 	workerTotals
 }
@@ -23,6 +29,12 @@ type clusterHealth struct {
 // FarmProblems returns the problems of nodes, disks and limits, which concern all work.
 func (h *clusterHealth) FarmProblems() []tasks.Problem {
 	return slices.DeleteFunc(slices.Clone(h.Problems), func(p tasks.Problem) bool { return !slices.Contains([]string{"node", "disk", "limit"}, p.Kind) })
+}
+
+// restart is a recent restart of a node.
+type restart struct {
+	Node string
+	At   time.Time
 }
 
 type memberRow struct {
@@ -60,6 +72,9 @@ func newClusterHealth(s *tasks.Status, leaderless bool) *clusterHealth {
 		h.Members = append(h.Members, memberRow{n, newest - n.Applied})
 		if n.Reachable {
 			h.Answering++
+		}
+		if 0 < n.SinceRestart && n.SinceRestart < restartShown {
+			h.Restarts = append(h.Restarts, restart{n.ID, time.Now().Add(-n.SinceRestart)})
 		}
 	}
 	h.workerTotals = totalsOf(h.Workers)

@@ -70,6 +70,16 @@ type screen struct {
 type notice struct {
 	Text string
 	Bad  bool
+	Form string // the encoded fields of a small form that has failed
+}
+
+// Field returns the text for an input: the one in the form that has failed, or else the stored value.
+func (n notice) Field(name string, stored any) any {
+	typed, _ := url.ParseQuery(n.Form) // serveAction has encoded it
+	if typed.Has(name) {
+		return typed.Get(name)
+	}
+	return stored
 }
 
 // open loads a page. After an error, the screen describes the error.
@@ -134,8 +144,12 @@ func serveAction(w http.ResponseWriter, r *http.Request, act actionFunc, v *visi
 	} else if err != nil {
 		message = clip(err.Error(), maxMessage)
 	}
+	outcome := notice{Text: message, Bad: err != nil}
+	if form := r.PostForm.Encode(); outcome.Bad && len(form) <= maxMessage {
+		outcome.Form = form
+	}
 	if message != "" { // the address has only an ID, so that no link can show a false message
-		next = address(next, "notice", v.notices.add(notice{message, err != nil}))
+		next = address(next, "notice", v.notices.add(outcome))
 	}
 	redirect(w, next)
 }

@@ -30,7 +30,7 @@ func templateOf(page string) (*template.Template, error) {
 	t, err := template.New(page).Funcs(template.FuncMap{
 		"address": address, "ago": ago, "bytes": byteSize, "button": newButton, "count": count, "duration": duration, "join": strings.Join,
 		"labels": labelTexts, "line": firstLine, "failure": failureLine, "options": optionLines, "sentence": sentence, "last": last, "plural": plural, "sections": sections, "since": time.Since, "stamp": stamp, "version": staticVersion,
-		"cpus": cpuCount, "processorTime": processorTime, "usage": usageText, "settings": settingLines, "caution": cautionText, "remedy": newRemedy,
+		"cpus": cpuCount, "processorTime": processorTime, "usage": usageText, "settings": settingLines, "caution": cautionText, "remedy": newRemedy, "process": processID,
 	}).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/jobworkers.html", "templates/"+page+".html")
 	if err == nil {
 		templates.Store(page, t)

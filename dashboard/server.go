@@ -130,6 +130,8 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, name string) {
 		redirect(w, s.public.EscapedPath())
 	case !isPage && !isDownload && name != "picture":
 		http.Error(w, "The dashboard has no such page.", http.StatusNotFound)
+	case user == nil && isOfOtherProcess(r):
+		serveRestart(w)
 	case user == nil:
 		s.showLogin(w, r, http.StatusUnauthorized, "")
 	case isDownload:

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"farm/tasks"
@@ -16,6 +17,16 @@ type taskListData struct {
 	Changes []anchor
 	Page    *tasks.TaskPage
 	Count   *tasks.MatchCount // nil for a text search
+}
+
+// FailedJobs returns the jobs of the failed tasks on the page.
+func (d *taskListData) FailedJobs() (jobs []string) {
+	for _, t := range d.Page.Tasks {
+		if t.State == tasks.Failed && t.Job != "" && !slices.Contains(jobs, t.Job) {
+			jobs = append(jobs, t.Job)
+		}
+	}
+	return jobs
 }
 
 func tasksPage(ctx context.Context, v *visit) (*screen, error) {

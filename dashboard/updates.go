@@ -3,8 +3,10 @@ package dashboard
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -26,6 +28,22 @@ const (
 
 // haste divides the intervals of updates and the lifetimes of answers. Only tests change it.
 var haste time.Duration = 1
+
+// processID identifies this process. An open page sends the ID that it has got, and so learns of a
+// restart, although that has ended its login.
+var processID = sync.OnceValue(rand.Text)
+
+// isOfOtherProcess reports whether a request asks for updates of a page that another process has sent.
+func isOfOtherProcess(r *http.Request) bool {
+	id := r.URL.Query().Get("process")
+	return r.Header.Get("Accept") == eventStream && id != "" && id != processID()
+}
+
+// serveRestart sends the event "restarted".
+func serveRestart(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", eventStream)
+	_ = sendEvent(w, "restarted", nil) // the stream ends in any case
+}
 
 // serveUpdates sends events about a page until the browser leaves:
 //

@@ -89,7 +89,22 @@ func TestNodesDieWhileThePageIsOpen(t *testing.T) {
 	b.see("#nodes", "1 of 3 answer")
 	b.audit("no-leader")
 	check(t, together(func() error { return f.nodes.Restart(t.Context(), first) }, func() error { return f.nodes.Restart(t.Context(), second) }))
-	b.see("#nodes", "3 of 3 answer")
+	b.see("#nodes", "3 of 3 answer, 2 restarted")
+	b.see("#health", "Node "+leader+" restarted")
 	b.see("#failures", "connection refused")
 	b.until("window.sameDocument")
+}
+
+func TestPageLearnsOfTheRestartOfItsNode(t *testing.T) {
+	tier.Nightly(t)
+	b, f := newTab(t)
+	b.signIn(must(RequestLink(t.Context(), "http://"+f.nodes.HTTPAddrs()[0], f.nodes.Token()))(t))
+	b.see("#live", "Live")
+	check(t, f.nodes.Kill(0))
+	check(t, f.nodes.Restart(t.Context(), 0))
+	b.see("#live", "has restarted")
+	b.open("")
+	b.fill("[name=token]", f.nodes.Token())
+	b.press("main", "Sign in")
+	b.see("#health", "Node "+f.nodes.Nodes()[0].ID+" restarted")
 }

@@ -52,6 +52,7 @@ type grid struct {
 
 type gridRow struct {
 	Position int
+	Address  string      // of the page with the whole element, if any
 	Task     string      // ID of the task that computed the row, if any
 	State    tasks.State // state of the row in that task
 	Cells    []string

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,8 @@ import (
 const (
 	// maxPreviewBytes is the stored size of the values that one page reads for previews.
 	maxPreviewBytes = 512 << 10
+	// maxElement is the size at which the page of one element of a list cuts it, in bytes.
+	maxElement = 1 << 20
 	// jsonGrowth is the factor by which the JSON of a preview can exceed the stored size.
 	jsonGrowth = 8
 	// maxOpenValues is the number of whole values and pictures that a process prepares at once.
@@ -101,7 +104,7 @@ type valueData struct {
 	Pager pager
 }
 
-// valuePage shows a whole variable or result. It has no live updates, because values can be large.
+// valuePage shows a whole variable or result, or one of its elements. It has no live updates, because values can be large.
 func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	ns, name, task := v.arg("ns"), v.arg("name"), v.arg("task")
 	d := &valueData{Owner: anchor{"Namespace " + ns, address("namespace", "name", ns)}}
@@ -133,6 +136,16 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	d.Type = value.Type
 	shown := shownJSON(value)
 	list := present.Elements(shown)
+	if v.arg("element") != "" {
+		at, err := v.number("element")
+		if err != nil || at >= len(list) {
+			return nil, cmp.Or(err, fmt.Errorf("%w: the value has no element %d", tasks.ErrNotFound, at))
+		}
+		s.Title += fmt.Sprintf(", element %d", at)
+		d.Type, d.Owner = "", anchor{"Whole list", address(page+query, "from", at-at%PageRows)}
+		d.Value = display{Text: present.JSONText(list[at], maxElement), Warning: value.Warning}
+		return s, nil
+	}
 	if len(list) == 0 {
 		d.Value = preview(shown, value.Type, "picture"+query, maxText)
 		d.Value.Warning = value.Warning
@@ -144,6 +157,9 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 		d.Value.Grid = newGrid(from, matrix)
 	} else {
 		d.Value = display{Charts: chartsOf(0, list, chartHeight), Grid: newGrid(from, present.NewTable(rows))}
+	}
+	for i := range d.Value.Grid.Rows {
+		d.Value.Grid.Rows[i].Address = address(page+query, "element", from+i)
 	}
 	d.Value.Warning = value.Warning
 	return s, nil

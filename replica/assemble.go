@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"farm/fsm"
 	"farm/replica/consensus"
@@ -30,6 +31,9 @@ import (
 func (n *Node) openData() (err error) {
 	if n.folder, err = folder.Open(n.cfg.Data, n.cfg.ID, n.cfg.fileSystem); err != nil {
 		return err
+	}
+	if n.folder.Starts != (folder.Starts{}) {
+		n.restarted = time.Now()
 	}
 	n.log = n.cfg.Logger.With("node", n.folder.ID)
 	if n.keys, err = security.OpenKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {

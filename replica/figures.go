@@ -79,6 +79,9 @@ func (n *figures) collectResources(s monitor.Scrape) {
 func (n *Node) describe(v *api.NodeInfo) {
 	v.Refused, v.Withdrawn = n.dispatch.LateWork()
 	v.NearLimits = service.NearLimits(n.limitUsages())
+	if !n.restarted.IsZero() {
+		v.SinceRestart = int64(time.Since(n.restarted))
+	}
 }
 
 // memoryShare returns a function for the memory that the node can use. A soft limit such as GOMEMLIMIT does not count.

@@ -70,6 +70,8 @@ type Node struct {
 	service  *service.Service
 	backups  *backups.Sender
 
+	restarted time.Time // zero if this is the first start from the data folder
+
 	webAddr string
 	probes  singleflight.Group // see ready
 	serving atomic.Bool        // the node has started, and is not stopping

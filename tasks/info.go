@@ -695,6 +695,8 @@ type NodeStatus struct {
 	// ClockAhead is how far the node's clock is ahead of the farm's calendar time; negative if it
 	// is behind. Differences below a second count as 0.
 	ClockAhead time.Duration
+	// SinceRestart is the time for which the node has run. It is 0 if the node has started only once.
+	SinceRestart time.Duration
 }
 
 // WorkerStatus describes one worker.
@@ -749,7 +751,7 @@ func newStatus(s *api.Status) *Status {
 	for _, n := range s.GetNodes() {
 		out.Nodes = append(out.Nodes, NodeStatus{ID: n.Id, Raft: n.Raft, API: n.Api, PID: int(n.Pid), Role: n.Role, Voter: n.Voter,
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
-			ClockAhead: time.Duration(n.ClockAhead)})
+			ClockAhead: time.Duration(n.ClockAhead), SinceRestart: time.Duration(n.SinceRestart)})
 	}
 	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), cargo.FileSpace(s)
 	out.Retention = newRetention(s.GetRetention())

@@ -234,7 +234,7 @@ func (n *Namespace) History(ctx context.Context) ([]NamespaceVersion, error) {
 // tasks of the namespace, and creates a new version, so it can be undone in the same way. Errors
 // include ErrNotFound if farm does not have the version, and ErrConflict if a loop runs in the namespace.
 func (n *Namespace) Restore(ctx context.Context, version uint64) error {
-	return n.write(ctx, "restore", &api.Call{Op: &api.Call_Restore{Restore: &api.RestoreNamespace{Id: NewID(), Namespace: n.name, Version: version}}})
+	return n.writeOrForget(ctx, "restore", &api.Call{Op: &api.Call_Restore{Restore: &api.RestoreNamespace{Id: NewID(), Namespace: n.name, Version: version}}})
 }
 
 // Fork copies the committed content of the namespace to a new namespace with the name to. Queued
@@ -246,7 +246,7 @@ func (n *Namespace) Fork(ctx context.Context, to string) error {
 	}
 	n.warnOfUnfinishedLoop(ctx)
 	target := &Namespace{c: n.c, name: to}
-	return target.write(ctx, "fork "+n.name+" to", &api.Call{Op: &api.Call_Fork{Fork: &api.ForkNamespace{Id: NewID(), Namespace: to, From: n.name}}})
+	return target.writeOrForget(ctx, "fork "+n.name+" to", &api.Call{Op: &api.Call_Fork{Fork: &api.ForkNamespace{Id: NewID(), Namespace: to, From: n.name}}})
 }
 
 // Contents is the content of a namespace at one version, in an opaque encoding. Export in package
@@ -280,7 +280,7 @@ func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
 	if q.Items, err = n.importItems(ctx, slices.Sorted(maps.Keys(items)), items); err != nil {
 		return fmt.Errorf("import into %s: %w", n.name, err)
 	}
-	if err := n.write(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}}); err != nil {
+	if err := n.writeOrForget(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}}); err != nil {
 		return err
 	}
 	n.remarkOnImport(ctx)

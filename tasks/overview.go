@@ -29,6 +29,9 @@ type Overview struct {
 	// the group, and Newest is zero.
 	Retrying      []FailureGroup
 	RetryingTasks int // number of all such tasks
+
+	FailedJob string // the job that the problem of the failed tasks names, or empty
+	Answers   int    // number of failed tasks whose errors are answers; Tasks and Failures leave them out
 }
 
 // QueueActivity describes the tasks of a queue, now and in the last ten minutes.
@@ -92,6 +95,7 @@ func (c *Client) Overview(ctx context.Context) (*Overview, error) {
 		o.Failures = append(o.Failures, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Newest: unixTime(g.Newest), Message: g.Message, Method: g.Method})
 		o.OtherFailures -= int(g.Count)
 	}
+	o.FailedJob, o.Answers = v.GetFailedJob(), int(v.GetAnswers())
 	o.RetryingTasks = int(v.GetRetryingTasks())
 	for _, g := range v.GetRetrying() {
 		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message, Method: g.Method})

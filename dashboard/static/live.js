@@ -2,7 +2,8 @@
 // document without disturbing the reader:
 //
 //   - A section stays as it is while it has selected text or an open question.
-//   - Elements with data-keep, such as forms, never change.
+//   - Elements with data-keep, such as forms, never change. Nor does a form with data-typed, which
+//     shows the values that the farm has refused.
 //   - Elements with data-still do not change under the pointer.
 //   - Rows of an element with data-rows keep their places under the pointer and the focus, and
 //     always with data-rows="hold". A button offers the new order.
@@ -29,7 +30,7 @@ const live = (() => {
       old.data = fresh.data;
       return;
     }
-    if ('keep' in old.dataset && 'keep' in fresh.dataset) return;
+    if ('keep' in old.dataset && 'keep' in fresh.dataset || 'typed' in old.dataset) return;
     if (!force && (old.matches('[data-still]:hover') || old.matches('section, header') && inUse(old))) {
       held = true;
       return;
@@ -150,11 +151,14 @@ const live = (() => {
       handle?.(event);
       report(state, text);
     });
-    source = new EventSource(location.pathname + location.search);
+    const query = new URLSearchParams(location.search);
+    query.set('process', $('live').dataset.process);
+    source = new EventSource(location.pathname + '?' + query);
     watch();
     on('page', 'live', 'Live', (event) => show(new DOMParser().parseFromString(event.data, 'text/html'), false));
     on('same', 'live', 'Live', () => held && apply(false));
     on('lost', 'lost', 'The farm does not answer. This page may be out of date.');
+    on('restarted', 'lost', 'The node that serves this page has restarted. Reload the page, and sign in again.');
     on('end', 'ended', '', stop);
     source.onerror = () => {
       if (source.readyState === EventSource.CLOSED) report('lost', 'Signed out or disconnected. Reload the page.');

@@ -23,7 +23,7 @@ var shifted = []string{
 var notShifted = []string{
 	"Overview.interval", "Reply.age", "Task.keep", "Progress.done", "Progress.total", "Token.created", "Token.expires", "AuditEvent.time", "Schedule.next", "Schedule.last", "Schedule.token_expires",
 	"Submit.timeout", "Submit.delay", "Submit.backoff", "Submit.backoff_max", "Submit.deadline", "Submit.within", "Submit.at", "Submit.keep", "Submit.room_wait", "Submit.room_waited", "Unique.period",
-	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from", "Status.ask_after", "CopiesReport.lacking_for",
+	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "NodeInfo.since_restart", "Status.restored_from", "Status.ask_after", "CopiesReport.lacking_for",
 	"Straggler.age", "Straggler.typical", "JobWorker.mean", "MethodCounts.mean", "MethodCounts.longest",
 	"Retention.usual", "Retention.tasks", "Retention.jobs", "QueueRetention.failed",
 	"JobLimits.timeout", "JobLimits.memory", "CopiesReport.lacking_for",

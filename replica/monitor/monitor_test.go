@@ -12,6 +12,7 @@ import (
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
 
 	"farm/fsm"
 	"farm/internal/base/net/traceparent"
@@ -375,5 +376,20 @@ func TestAnswersAreNoFailures(t *testing.T) {
 	o.observer.Log.Run(ctx)
 	if text := out.String(); strings.Contains(text, "task=answer") || !strings.Contains(text, "task=bug") {
 		t.Errorf("the log must have only the bug: %s", text)
+	}
+}
+
+func TestSpansHaveTheNameOfTheirWork(t *testing.T) {
+	recorder := tracetest.NewSpanRecorder()
+	tracer := &Tracer{spans: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")}
+	for want, options := range map[string]*scheduler.TaskOptions{
+		"run cell": nil, "run program": {Work: "program"}, "run command": {Work: "command"}, "run resize": {Needs: []string{"handler:resize"}},
+	} {
+		recorder.Reset()
+		e := &taskEvent{task: &scheduler.TaskRecord{ID: "a", Options: options}}
+		tracer.export(trace.SpanContext{}, e, opRun, time.Time{}, time.Time{})
+		if got := recorder.Ended()[0].Name(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"farm/internal/base/net/traceparent"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 
@@ -130,11 +131,19 @@ func (t *Tracer) export(origin trace.SpanContext, e *taskEvent, op string, from,
 	if parent.IsValid() {
 		ctx = trace.ContextWithSpanContext(ctx, parent)
 	}
-	_, span := t.spans.Start(ctx, op+" "+cmp.Or(handlerOf(e.task), "cell"), options...)
+	_, span := t.spans.Start(ctx, op+" "+workOf(e.task), options...)
 	if e.cause != "" && op != opCommit {
 		span.SetStatus(codes.Error, e.cause)
 	}
 	span.End(trace.WithTimestamp(to))
+}
+
+// workOf returns the word for a task in the names of its spans: its handler, or else its kind.
+func workOf(t *scheduler.TaskRecord) string {
+	if t.Options == nil {
+		return string(kinds.Cell)
+	}
+	return cmp.Or(handlerOf(t), t.Options.Work, string(kinds.Cell))
 }
 
 func (e *taskEvent) attributes(op string) []attribute.KeyValue {

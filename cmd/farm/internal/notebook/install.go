@@ -3,7 +3,9 @@ package notebook
 import (
 	"fmt"
 	"os"
-	"strings"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 
 	"github.com/urfave/cli/v2"
 
@@ -34,9 +36,12 @@ func (a *actions) runInstall(name, environment, addr, nsPrefix string) error {
 	if err := names.Name.Check("name of the kernel", name); err != nil {
 		return cmdline.UsageErrorf("%v", err)
 	}
-	program, err := os.Executable()
+	program, err := commandPath()
 	if err != nil {
 		return err
+	}
+	if isFromGoRun(program) {
+		return cmdline.UsageErrorf(`the go command will remove %s, so Jupyter could not start it: run "go install ./cmd/farm", and then "farm jupyter install"`, program)
 	}
 	argv := []string{program, "jupyter", "kernel", "--ns-prefix", nsPrefix}
 	if addr != "" {
@@ -50,9 +55,34 @@ func (a *actions) runInstall(name, environment, addr, nsPrefix string) error {
 	if err != nil {
 		return err
 	}
-	if strings.Contains(program, "/go-build") {
-		a.io.Message("warning: the go command will remove %s; use \"go install\", and then install the kernel again", program)
-	}
 	fmt.Fprintln(a.io.Out, path)
 	return nil
+}
+
+// commandPath returns the path by which the user has started this program. Unlike os.Executable, it
+// keeps a symbolic link, because an upgrade points that link to a new file and removes the old one.
+func commandPath() (string, error) {
+	executable, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	called, err := exec.LookPath(os.Args[0])
+	if err == nil {
+		called, err = filepath.Abs(called)
+	}
+	if err == nil && isSameFile(called, executable) { // the parent process can choose any os.Args[0]
+		return called, nil
+	}
+	return executable, nil
+}
+
+func isSameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
+}
+
+// isFromGoRun reports whether an executable is in a temporary folder or in the cache of the go command.
+func isFromGoRun(path string) bool {
+	return regexp.MustCompile(`/go-build\d*/(b\d+/exe|[0-9a-f]{2}/[0-9a-f]+-d)/`).MatchString(path)
 }

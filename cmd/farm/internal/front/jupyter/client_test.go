@@ -184,8 +184,10 @@ type message struct {
 	Ename          string
 	Traceback      []string
 	Matches        []string
-	CursorStart    int `json:"cursor_start"`
-	CursorEnd      int `json:"cursor_end"`
+	CursorStart    int                `json:"cursor_start"`
+	CursorEnd      int                `json:"cursor_end"`
+	Count          int                `json:"execution_count"`
+	Expressions    map[string]message `json:"user_expressions"`
 }
 
 // send sends a request and returns its ID.

@@ -35,6 +35,8 @@ type executeRequest struct {
 	StoreHistory *bool  `json:"store_history"` // nil means true, here and in StopOnError
 	StopOnError  *bool  `json:"stop_on_error"`
 	AllowStdin   bool   `json:"allow_stdin"`
+	// Expressions has, by name, the expressions whose values the client wants after the code.
+	Expressions map[string]string `json:"user_expressions"`
 }
 
 // run is the execution of one cell of the notebook.
@@ -89,10 +91,11 @@ func (k *kernel) execute(ctx context.Context, req *protocol.Request, c executeRe
 
 	publish("execute_input", object{"code": c.Code, "execution_count": k.count})
 	err := k.runSteps(r, c.Code, c.Silent)
-	r.out.close()
 	if err == nil {
-		return object{"status": "ok", "execution_count": k.count, "payload": []string{}, "user_expressions": object{}}
+		defer r.out.close()
+		return object{"status": "ok", "execution_count": k.count, "payload": []string{}, "user_expressions": k.evaluateAll(r, c.Expressions)}
 	}
+	r.out.close()
 	reply := errorContent(err)
 	publish("error", reply)
 	if !c.Silent && (c.StopOnError == nil || *c.StopOnError) {

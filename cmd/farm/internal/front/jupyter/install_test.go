@@ -43,3 +43,20 @@ func TestInstall(t *testing.T) {
 		}
 	}
 }
+
+func TestInstallKeepsALink(t *testing.T) {
+	tier.Gate(t)
+	dir := t.TempDir()
+	link := filepath.Join(dir, "farm")
+	check(t, os.Symlink(must(binary())(t), link))
+	for called, want := range map[string]string{link: link, "./farm": link, "farm": link, "sh": must(binary())(t)} {
+		cmd := &exec.Cmd{Path: link, Args: []string{called, "jupyter", "install", "--prefix", dir}, Dir: dir, Stderr: t.Output()}
+		cmd.Env = append(cmd.Environ(), "PATH="+dir+":/bin")
+		var got kernelSpec
+		path := strings.TrimSpace(string(must(cmd.Output())(t)))
+		check(t, json.Unmarshal(must(os.ReadFile(path))(t), &got))
+		if got.Argv[0] != want {
+			t.Errorf("called as %s, the kernel is %s, want %s", called, got.Argv[0], want)
+		}
+	}
+}

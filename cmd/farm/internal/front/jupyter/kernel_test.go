@@ -241,3 +241,47 @@ func TestCompletionAndInspection(t *testing.T) {
 		}
 	}
 }
+
+func TestUserExpressions(t *testing.T) {
+	tier.Gate(t)
+	c := open(t)
+	expressions := object{"product": "n * 7", "unknown": "nothing", "panic": "1 / (n - 6)", "statement": "n = 0"}
+	c.run("n := 1")
+	for _, request := range []object{{"code": "n = 6"}, {"code": "", "silent": true}} {
+		request["user_expressions"] = expressions
+		o := c.ends(c.send(c.shell, "execute_request", request), "ok")
+		answers := o.reply.Expressions
+		if got := answers["product"]; got.Status != "ok" || got.Data["text/plain"] != "42" || len(o.outputs) > 0 || o.reply.Count != 2 {
+			t.Errorf("%v has the outcome %+v", request, o)
+		}
+		for name, kind := range map[string]string{"unknown": "compile", "panic": "panic", "statement": "invalid"} {
+			if got := answers[name]; got.Status != "error" || got.Ename != kind || len(got.Traceback) == 0 {
+				t.Errorf("the answer to %s is %+v", name, got)
+			}
+		}
+	}
+	filter := tasks.Filter{Namespace: strings.Fields(c.run("%ns").text())[2], State: tasks.Failed}
+	if failed := must(sharedFarm(t).List(t.Context(), filter))(t); len(failed) > 0 {
+		t.Errorf("an expression has left the failed task %s", failed[0].ID)
+	}
+	c.run("%undo")
+	c.shows("n", "1")
+}
+
+func TestRefusalsAndTheirAdvice(t *testing.T) {
+	tier.Gate(t)
+	c := open(t)
+	c.run("type point struct{ X, y int }\nfactor, xs, points := 10, []int{1, 2, 3, 4}, []point{{1, 2}}")
+	c.write("points.csv", "old")
+	c.fails("%save points points.csv", "lacks y", "%save --lossy")
+	if got := must(os.ReadFile(filepath.Join(c.dir, "points.csv")))(t); string(got) != "old" {
+		t.Errorf("the refused file has %q", got)
+	}
+	c.run("%save --lossy points points.csv", "lacks y")
+
+	c.fails("%push factor xs", `"%push factor" and "%push xs"`, `"%%px xs"`)
+	c.run("%push factor\n%push xs")
+	c.run("%%px\nfactor * xs[1]", "[3] 20")
+	c.run("%%px xs\n1")
+	c.run("%push factor xs")
+}

@@ -33,7 +33,7 @@ type magic struct {
 func magics() []magic {
 	return []magic{
 		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"; without a declared type, infer and print one", least: 2, most: -1, flags: loadFlags, run: (*run).load},
-		{name: "%save", usage: "[--raw-csv] [--row-per-key] NAME FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet or .json", least: 2, most: 2, flags: saveFlags, run: (*run).save},
+		{name: "%save", usage: "[--raw-csv] [--row-per-key] [--lossy] NAME FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet or .json; with --lossy also if the file would lack some of its data", least: 2, most: 2, flags: saveFlags, run: (*run).save},
 		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists, maps or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", least: 2, most: -1, flags: plotFlags, run: (*run).plot},
 		{name: "%map", usage: "RESULT = FUNC LIST", does: "call a function for each element of a list, on all workers", least: 4, most: 4, run: (*run).mapList},
 		{name: "%partial", usage: "VALUES, POSITIONS = RESULT", does: "read the results that a failed or unfinished %map has for RESULT, and their positions in its list", least: 4, most: 4, run: (*run).partial},

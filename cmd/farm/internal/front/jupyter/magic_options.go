@@ -10,6 +10,7 @@ import (
 type magicOptions struct {
 	data              datafile.Settings // of %load
 	rawCSV, rowPerKey bool              // of %save
+	lossy             bool              // of %save
 	title             string            // of %plot
 	bins              int               // of %plot
 	onceID            string            // of %scatter and %push
@@ -36,6 +37,7 @@ func loadFlags(f *flag.FlagSet, o *magicOptions) {
 func saveFlags(f *flag.FlagSet, o *magicOptions) {
 	f.BoolVar(&o.rawCSV, "raw-csv", false, "")
 	f.BoolVar(&o.rowPerKey, "row-per-key", false, "")
+	f.BoolVar(&o.lossy, "lossy", false, "")
 }
 
 func plotFlags(f *flag.FlagSet, o *magicOptions) {

@@ -154,10 +154,13 @@ func (r *run) selectNamespace(s step) error {
 	if !names.Name.Valid(s.args[0] + memosMark) {
 		return usage.Errorf("the name is too long for a notebook, which adds endings such as %s to it", memosMark)
 	}
-	r.name = s.args[0]
-	if err := errors.Join(os.WriteFile(r.memo, []byte(r.name), 0o600), r.recordChosen(r.name)); err != nil {
-		r.io.Message("a restarted kernel will not return to this namespace: %v", err)
+	if err := r.recordChosen(s.args[0]); err != nil {
+		return fmt.Errorf("the kernel cannot record the namespace: %w", err)
 	}
+	if err := os.WriteFile(r.memo, []byte(s.args[0]), 0o600); err != nil {
+		return fmt.Errorf("the kernel cannot record the namespace for its restart: %w", err)
+	}
+	r.name = s.args[0]
 	r.out.note("Cells now run in the namespace %s.", r.name)
 	if err := r.describeMaps(); err != nil {
 		return err

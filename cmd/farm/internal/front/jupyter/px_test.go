@@ -37,8 +37,6 @@ func TestLoopOfANotebook(t *testing.T) {
 	c.run("%%px --detach --rounds 2 --id later"+waits, "Loop later runs in the farm", "%%px --rounds 2 --id later lo{0..1}")
 	c.run("%%px\nn++")
 	c.run("%%px --rounds 2 --id later lo{0..1}"+waits, "[lo1] 20", "ended after round 2")
-
-	c.run("dt, speeds := 1, []int{2}\n%push dt speeds", "creates the namespace speeds", `"%push dt lo{0..1}" and "%push speeds"`)
 }
 
 func TestNotebookSteersALoop(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"go/types"
 	"io"
+	"strings"
 
 	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/front/usage"
@@ -45,6 +46,10 @@ func (r *run) save(s step) error {
 	whole, losses, err := r.export(declared, name, value.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
 	if err != nil {
 		return err
+	}
+	if lacking := describeLosses(losses, dataLosses); len(lacking) > 0 && !s.options.lossy {
+		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
+			path, name, strings.Join(lacking, "\n"))
 	}
 	zeros := records.NewZeros(content.Format)
 	rows, schema := fileRows(whole, typ, content, rowPerKey, zeros)

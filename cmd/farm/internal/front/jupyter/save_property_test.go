@@ -147,7 +147,7 @@ func TestSavedCellsAreShownOrNamed(t *testing.T) {
 				info := run(source + "\nrows")
 				var shown []map[string]json.RawMessage
 				check(t, json.Unmarshal([]byte(cmp.Or(info.Shown, string(info.Value))), &shown))
-				said := c.run("%save --raw-csv rows rows.csv").text()
+				said := c.run("%save --raw-csv --lossy rows rows.csv").text()
 				file := must(os.ReadFile(filepath.Join(c.dir, "rows.csv")))(t)
 				for _, fault := range savedFaults(columns, shown, must(csv.NewReader(bytes.NewReader(file)).ReadAll())(t), said) {
 					t.Errorf("seed %d: %s\n%s\n%s%s", seed, fault, source, file, said)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"farm/internal/dev/tier"
@@ -26,13 +27,13 @@ at := time.Date(2024, 1, 31, 18, 0, 0, 0, time.FixedZone("", 3600))`)
 		{"none", "none.csv", "Name,Price,Tags\n"},
 		{"at", "at.csv", "value\n2024-01-31T18:00:00+01:00\n"},
 	} {
-		c.run("%save " + s.args + " " + s.file)
+		c.run("%save --lossy " + s.args + " " + s.file)
 		if got := must(os.ReadFile(filepath.Join(c.dir, s.file)))(t); string(got) != s.want {
 			t.Errorf("%s has %q, want %q", s.file, got, s.want)
 		}
 	}
 	for _, file := range []string{"b.parquet", "b.xlsx", "b.json.gz"} {
-		c.run("%save rows "+file, "lacks note")
+		c.run("%save --lossy rows "+file, "lacks note")
 		c.run("none = nil\n%load none " + file)
 		c.shows(`len(none) == 2 && none[0].Name == "=a" && none[0].Tags[0] == "x" && none[1].Price == 2.5`, "true")
 	}
@@ -74,7 +75,7 @@ joined := []struct{ Order; Customer }{{Order{1, 2}, Customer{3}}}`)
 	saves("--row-per-key nested", "a.csv", "key_2,key,x\na,1,\nb,,2\n")
 	saves("--row-per-key none", "a.csv", "key,N,Mean\n")
 	saves("byHour", "a.json", `{"10":1,"9":2}`+"\n")
-	saves("joined", "a.csv", "Amount\n2\n", "lacks fields with the name ID")
+	saves("--lossy joined", "a.csv", "Amount\n2\n", "lacks fields with the name ID")
 }
 
 func TestLoadGivesASavedMapBack(t *testing.T) {
@@ -147,6 +148,10 @@ func double(n int) int { return 2 * n }`)
 		{value: `[]struct{ time.Time; N int }{{time.Unix(0, 0).UTC(), 1}}`, want: "value\n1970-01-01T00:00:00Z\n", note: "lacks N, because of an embedded"},
 	} {
 		c.run("v := " + s.value)
+		if regexp.MustCompile(`lacks|has \{}|not valid|copy the values`).MatchString(s.note) {
+			c.fails("%save "+s.flags+" v v.csv", s.note, "--lossy")
+			s.flags += " --lossy"
+		}
 		said := c.run("%save "+s.flags+" v v.csv", s.note).text()
 		if got := must(os.ReadFile(filepath.Join(c.dir, "v.csv")))(t); string(got) != s.want || (s.note == "" && said != "") {
 			t.Errorf("%s has %q, want %q; the notes are %q", s.value, got, s.want, said)

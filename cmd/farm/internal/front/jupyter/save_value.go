@@ -77,11 +77,14 @@ func (s *scope) hasText(path, name string) bool {
 	return false
 }
 
-// lossFormats has the notes about the kinds of losses, in their order. The verb stands for the places.
-var lossFormats = []struct {
+// lossFormat is the note about a kind of loss. The verb stands for the places.
+type lossFormat struct {
 	kind   value.LossKind
 	format string
-}{
+}
+
+// dataLosses are the kinds in which the file lacks data, so that %save needs --lossy.
+var dataLosses = []lossFormat{
 	{value.LostPrivate, "the file lacks %s, because it has only the fields whose names begin with a capital letter"},
 	{value.LostSameName, "the file lacks fields with the name %s, because several have that name; " +
 		"copy the values into a struct that has a field with a name of its own for each, or give the fields different json tags"},
@@ -89,26 +92,40 @@ var lossFormats = []struct {
 	{value.LostContent, "the file has {} for values of %s; convert them to texts or lists first"},
 	{value.LostBytes, "texts in %s are not valid UTF-8, and the file has U+FFFD for the invalid bytes; use []byte, or convert the texts"},
 	{value.LostKey, "several keys of a map have the same text in %s, so the file or its readers keep only one of their values"},
+}
+
+// otherForms are the kinds in which the file has all data, but in another form than the notebook shows.
+var otherForms = []lossFormat{
 	{value.LostText, "the file has the values of %s, and not the texts of their methods String or Error; use a string field for the text"},
 	{value.LostDuration, "the durations in %s are numbers of nanoseconds"},
 }
 
-// lossNotes describes the losses of a file, and the zeros of its table.
-func lossNotes(losses []value.Loss, zeros *records.Zeros) (notes []string) {
-	places := map[value.LossKind][]string{}
-	for _, loss := range losses {
-		places[loss.Kind] = append(places[loss.Kind], loss.Place)
-	}
-	for _, f := range lossFormats {
-		if names := places[f.kind]; names != nil {
-			notes = append(notes, fmt.Sprintf(f.format, strings.Join(names, ", ")))
+// describeLosses returns a note for each of the given kinds that occurs.
+func describeLosses(losses []value.Loss, formats []lossFormat) (notes []string) {
+	for _, f := range formats {
+		if places := placesOf(losses, f.kind); places != nil {
+			notes = append(notes, fmt.Sprintf(f.format, strings.Join(places, ", ")))
 		}
 	}
-	for _, column := range places[value.LostOmission] {
+	return notes
+}
+
+func placesOf(losses []value.Loss, kind value.LossKind) (places []string) {
+	for _, loss := range losses {
+		if loss.Kind == kind {
+			places = append(places, loss.Place)
+		}
+	}
+	return places
+}
+
+// lossNotes describes the losses of a file, and the zeros of its table.
+func lossNotes(losses []value.Loss, zeros *records.Zeros) []string {
+	for _, column := range placesOf(losses, value.LostOmission) {
 		zeros.MarkFilled(column)
 	}
-	for _, column := range places[value.LostZero] {
+	for _, column := range placesOf(losses, value.LostZero) {
 		zeros.MarkUnknown(column)
 	}
-	return append(notes, zeros.Notes()...)
+	return slices.Concat(describeLosses(losses, dataLosses), describeLosses(losses, otherForms), zeros.Notes())
 }

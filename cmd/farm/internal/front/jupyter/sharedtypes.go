@@ -20,6 +20,9 @@ import (
 // prepareTargets makes each target ready for its part of a list with the given type of elements, and records the change. It checks
 // all targets before it changes one.
 func (r *run) prepareTargets(s step, targets []string, choice string, from *scope, parts [][]byte, element string) error {
+	if err := r.refuseVariableAsTarget(s, from); err != nil {
+		return err
+	}
 	where := fmt.Sprintf("a cell that begins with %q", "%%px "+choice)
 	declarations := make([]string, len(targets))
 	err := r.forEach(targets, func(i int) error {
@@ -33,7 +36,6 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	if err != nil {
 		return err
 	}
-	r.warnOfVariableAsTarget(s, from, targets[0])
 	if err := r.recordChange(s, targets, choice, ""); err != nil {
 		return err
 	}

@@ -100,22 +100,26 @@ func (r *run) recordChange(s step, targets []string, choice, stepID string) erro
 	})
 }
 
-// warnOfVariableAsTarget warns if a magic is about to create a namespace with the name of a variable. The
-// user of "%push dt xs" has probably meant two variables.
-func (r *run) warnOfVariableAsTarget(s step, from *scope, target string) {
+// refuseVariableAsTarget refuses a magic that would create a namespace with the name of a variable. The
+// user of "%push dt xs" can have meant two variables, and later %%px cells would run in the namespace xs.
+func (r *run) refuseVariableAsTarget(s step, from *scope) error {
+	if len(s.args) < 2 {
+		return nil
+	}
+	target, _, _ := strings.Cut(s.args[1], ",")
 	if _, isVariable := from.pkg.Scope().Lookup(target).(*types.Var); !isVariable {
-		return
+		return nil
 	}
 	if _, err := r.conn.Namespace(target).Show(r.work); !errors.Is(err, tasks.ErrNotFound) {
-		return
+		return err
 	}
 	n, err := r.memos(r.work)
-	if err != nil { // the magic reads them again, and reports the error
-		return
+	if err != nil || n.Targets == s.args[1] { // the user has chosen these namespaces before
+		return err
 	}
-	const text = `warning: %s takes one variable, so this line creates the namespace %s, and later %%%%px cells run there. ` +
-		`For two variables, use "%[1]s %[3]s %[4]s" and "%[1]s %[2]s"`
-	r.io.Message(text, s.magic.name, target, s.args[0], cmp.Or(n.Targets, defaultTargets))
+	const text = `%s takes one variable, and then namespaces, but %s is a variable. For two variables, use "%[1]s %[3]s" and "%[1]s %[2]s". ` +
+		`For new namespaces with these names, first run a cell that begins with "%%%%px %[4]s"`
+	return usage.Errorf(text, s.magic.name, target, s.args[0], s.args[1])
 }
 
 // recordChoice makes a choice apply to later magics.
