@@ -219,8 +219,8 @@ func checkDeployingOverStored(t *testing.T, farm *dev) {
 	)
 	farm.writeFile(t, "bank/bank.go", edit.Replace(readText(t, farm.dir, "bank/bank.go")))
 	// The command compiles, which can take longer than commandTimeout.
-	if out, err := farm.program(t, current, "deploy", "--ns", "acct-*", "./bank").CombinedOutput(); err != nil {
-		t.Fatalf("farm deploy: %v\n%s", err, out)
+	if out, err := farm.program(t, current, "deploy", "--force", "--ns", "acct-*", "./bank").CombinedOutput(); err != nil || strings.Count(string(out), "overridden") != 2 {
+		t.Fatalf("farm deploy must override only the loss of the argument and the files: %v\n%s", err, out)
 	}
 	const fields = `800 [{100 {} } {300.5 {} new} {400.5 {} new}] [1 3 4]"`
 	farm.follow(t, []step{

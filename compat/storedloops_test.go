@@ -280,10 +280,10 @@ func checkDeployingOverClub(t *testing.T, farm *dev) {
 	edit := strings.NewReplacer("code = 1", "code = 2", "\tFounder\n", "\tSponsor\n\tFounder\n")
 	farm.writeFile(t, "club/club.go", edit.Replace(readText(t, farm.dir, "club/club.go")))
 	// The command compiles, which can take longer than commandTimeout.
-	deploy := farm.program(t, current, "deploy", "--ns", "m-*=Member", "./club")
+	deploy := farm.program(t, current, "deploy", "--force", "--ns", "m-*=Member", "./club")
 	deploy.Env = append(deploy.Env, "FARM_TOKEN_FILE=deploy.token")
-	if out, err := deploy.CombinedOutput(); err != nil || !strings.Contains(string(out), "Founder") {
-		t.Errorf("farm deploy must succeed, and name the moved constant: %v\n%s", err, out)
+	if out, err := deploy.CombinedOutput(); err != nil || !strings.Contains(string(out), "was Founder and is now Sponsor: keep the value") {
+		t.Errorf("farm deploy must override the refusal of the moved constant: %v\n%s", err, out)
 	}
 	farm.follow(t, []step{
 		reports("read in new code", "2 2 7 []", "m-ann"),

@@ -202,7 +202,7 @@ func checkDeployingOverShop(t *testing.T, farm *dev) {
 	deploy := func(source string, flags ...string) (string, error) {
 		farm.writeFile(t, "shop/shop.go", source)
 		// The command compiles, which can take longer than commandTimeout.
-		cmd := farm.program(t, current, slices.Concat(args{"deploy"}, flags, args{"./shop"})...)
+		cmd := farm.program(t, current, slices.Concat(args{"deploy", "--arg", "price=10"}, flags, args{"./shop"})...)
 		cmd.Env = append(cmd.Env, "FARM_TOKEN_FILE=deploy.token")
 		out, err := cmd.CombinedOutput()
 		return string(out), err

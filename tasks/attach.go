@@ -56,6 +56,9 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 	if err := t.Program.cargo().CheckTask(ctx, msg); err != nil {
 		return cargo.Attachments{}, err
 	}
+	if err := c.checkOnces(ctx, t.Program, msg); err != nil {
+		return cargo.Attachments{}, err
+	}
 	check.FitCall(ctx, t.Program.cargo(), msg.Work)
 	content := t.content()
 	content.Attributes = msg.Id != "" // a schedule has no ID. It must stay the same after a checkout of its files

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -48,7 +49,10 @@ type Deployment struct {
 	Memory    int64
 	Resources map[string]int
 
-	// Force deploys the program even if that strands stored state or waiting calls. See DeploymentInfo.Overridden.
+	// Accept has the names of the refusals that do not stop the deployment. The error of Client.Deploy shows each name.
+	// A name stands for one change, so it can stay in the list: it accepts no later change.
+	Accept []string
+	// Force overrides all refusals, also those for waiting calls. See DeploymentInfo.Overridden.
 	Force bool
 
 	// Together has up to 15 further patterns in the form of Pattern. All patterns switch and roll back together, so later
@@ -70,7 +74,8 @@ type Deployment struct {
 // worker can run it. A paused queue does not delay it, unless the token is limited to some queues.
 //
 // The error is ErrConflict if the program cannot read all state that the earlier versions may have
-// stored, or cannot take a call that waits. It names each such field, and the remedy.
+// stored, or cannot take a call that waits, or introduces a wrong result, as a shifted list with iota or a forgotten
+// argument does. It names each cause, and the remedy.
 func (c *Client) Deploy(ctx context.Context, d Deployment) (*DeploymentInfo, error) {
 	info, err := c.deploy(ctx, d)
 	if err != nil {
@@ -110,14 +115,19 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
+	next := service{parcels: parcels, force: d.Force, accept: d.Accept, warnings: warnings}
+	next.readers = sync.OnceValue(func() cargo.Readers { return d.Program.cargo().Readers(ctx) })
 	if err := d.Program.cargo().Annotate(ctx, description); err != nil {
-		warnings = append(warnings, "the check may miss changed constants, and does not know which types the program uses: "+err.Error())
+		next.refusals = []string{"source: farm cannot check its constants: " + err.Error() + ": keep the folder of the program until it is deployed"}
+	}
+	if err := d.Program.cargo().MarkSpareTypes(ctx, description); err != nil {
+		next.warnings = append(next.warnings, "the check does not know which types the program uses: "+err.Error())
 	}
 	origin := d.Program.cargo().Origin(ctx)
 	deploycheck.AddSignatures(description, origin.Signatures)
 	deploycheck.MarkReads(description, origin.Reads)
+	deploycheck.MarkRemovers(description, origin.Removers)
 	description.Flags = d.hiddenFlags(origin.Tags)
-	next := service{parcels: parcels, force: d.Force, warnings: warnings}
 	for _, t := range targets {
 		served, err := t.Served(description)
 		if err != nil {
@@ -126,7 +136,6 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 		msg := &api.Deployment{Pattern: t.Pattern, Type: t.Type, Source: description.Package, Commit: origin.Commit, Program: program,
 			Slots: uint32(d.Slots), Methods: deploycheck.Methods(served)}
 		next.versions = append(next.versions, version{Deployment: msg, description: served})
-		next.warnings = appendNew(next.warnings, deploycheck.SharingWarnings(served, origin.Removers))
 	}
 	return c.switchTo(ctx, next)
 }
@@ -202,20 +211,21 @@ func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcel
 }
 
 // RollbackDeployment deploys an earlier version again, under a new number. The version 0 stands for the version before
-// the present one. It makes the same check as Deploy, so an earlier version that lacks a stored field needs force. Errors
+// the present one. It makes the same check as Deploy, so it refuses an earlier version that lacks a stored field, unless
+// accept has the name of that refusal, as in Deployment.Accept. It may undo a change of constants or settings. Errors
 // include ErrNotFound if the farm does not keep that version.
 //
 // All patterns of a service go back together. If one has joined the service after that version, the error is ErrConflict.
 // With force, such a pattern leaves the service and keeps its present version.
-func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version uint64, force bool) (*DeploymentInfo, error) {
-	info, err := c.rollback(ctx, pattern, version, force)
+func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version uint64, force bool, accept ...string) (*DeploymentInfo, error) {
+	info, err := c.rollback(ctx, pattern, version, force, accept)
 	if err != nil {
 		return nil, fmt.Errorf("roll back %s: %w", pattern, err)
 	}
 	return info, nil
 }
 
-func (c *Client) rollback(ctx context.Context, pattern string, number uint64, force bool) (*DeploymentInfo, error) {
+func (c *Client) rollback(ctx context.Context, pattern string, number uint64, force bool, accept []string) (*DeploymentInfo, error) {
 	present, err := c.deployment(ctx, pattern, 0)
 	if err != nil {
 		return nil, err
@@ -224,7 +234,7 @@ func (c *Client) rollback(ctx context.Context, pattern string, number uint64, fo
 	if err != nil {
 		return nil, err
 	}
-	next := service{versions: []version{first}, force: force}
+	next := service{versions: []version{first}, force: force, accept: accept}
 	for _, other := range present.Together {
 		if other == pattern {
 			continue

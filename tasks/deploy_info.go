@@ -36,8 +36,8 @@ type DeploymentInfo struct {
 
 	// Only Client.Deploy and Client.RollbackDeployment set the following fields.
 	Unchanged  bool     // the deployment had this program and these settings already
-	Warnings   []string // what the check could not prove, and the structs that cannot be receivers
-	Overridden []string // the refusals that force has overridden
+	Warnings   []string // facts about the switch, such as the structs that cannot be receivers
+	Overridden []string // the refusals that were accepted, or that force has overridden
 
 	Type     string   // the only struct that the pattern serves, or empty
 	Together []string // the other patterns of its service, sorted

@@ -5,12 +5,23 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"farm/tasks/internal/cargo"
 )
 
-// A version inherits no setting, so a forgotten flag changes all calls. This file has the warning about that.
+// A version inherits no setting, so a forgotten flag changes all calls. This file refuses that.
 
 // maxDroppedSettings is the number of settings that the warning names.
 const maxDroppedSettings = 20
+
+// allFiles stands for the files of a version of release 0.7, which does not know their names.
+const allFiles = "all files"
+
+func (v version) hasUnnamedFiles() bool {
+	return v.GetProgram().GetAttached().GetShared() != nil && !slices.ContainsFunc(v.description.Flags, isFileFlag)
+}
+
+func isFileFlag(flag string) bool { return strings.HasPrefix(flag, "--file ") }
 
 // hiddenFlags returns schema.Description.Flags.
 func (d *Deployment) hiddenFlags(tags []string) []string {
@@ -26,7 +37,7 @@ func (v version) flags() []string {
 	isSet := map[string]bool{
 		"--cpus": i.CPUs > 0, "--memory": i.Memory > 0, "--slots": i.Slots > 0,
 		"the type in --ns": i.Type != "",
-		"all files":        i.SharedBytes > 0, // a version of release 0.7 does not know their names
+		allFiles:           v.hasUnnamedFiles(),
 	}
 	for flag := range isSet {
 		if isSet[flag] {
@@ -48,22 +59,49 @@ func flagsForKeys[V any](flag string, values map[string]V) []string {
 	return flagsFor(flag, slices.Collect(maps.Keys(values)))
 }
 
-// droppedSettings returns a warning if the next version lacks settings of the present one.
-func droppedSettings(present, next version) []string {
-	kept := next.flags()
-	// In a rollback to a version of release 0.7, absent names do not mean absent files.
-	hasUnnamedFiles := len(next.description.Flags) == 0 && next.GetProgram().GetAttached().GetShared() != nil
-	dropped := slices.DeleteFunc(present.flags(), func(flag string) bool {
-		_, isKept := slices.BinarySearch(kept, flag)
-		mayBeKept := hasUnnamedFiles && strings.HasPrefix(flag, "--file ")
-		return isKept || mayBeKept
+// droppedSettings refuses each setting that the next version lacks, if its loss can change a result. One warning
+// names the other dropped settings. readers is nil for a rollback, which restores the settings together with their code.
+func droppedSettings(present, next version, readers func() cargo.Readers) (refusals, warnings []string) {
+	before, now := present.flags(), next.flags()
+	hasFiles := next.GetProgram().GetAttached().GetShared() != nil
+	dropped := slices.DeleteFunc(slices.Clone(before), func(flag string) bool {
+		mayBeKept := (flag == allFiles && hasFiles) || (isFileFlag(flag) && next.hasUnnamedFiles())
+		return mayBeKept || slices.Contains(now, flag)
 	})
-	if len(dropped) == 0 {
-		return nil
+	var harmless []string
+	replacesFiles := countFiles(now) >= countFiles(before)
+	for _, flag := range dropped {
+		if readers != nil && changesResults(flag, readers, replacesFiles, newDeployment(next.Deployment).Args) {
+			refusals = append(refusals, flag+": the present version has this setting, and a new version inherits nothing: repeat it")
+		} else {
+			harmless = append(harmless, flag)
+		}
 	}
-	if more := len(dropped) - maxDroppedSettings; more > 0 {
-		dropped = append(dropped[:maxDroppedSettings], fmt.Sprintf("and %d more", more))
+	if len(harmless) == 0 {
+		return refusals, nil
 	}
-	const text = "the new version drops these settings of version %d: %s; a version inherits nothing, so deploy again with them if the calls need them"
-	return []string{fmt.Sprintf(text, present.Version, strings.Join(dropped, ", "))}
+	if more := len(harmless) - maxDroppedSettings; more > 0 {
+		harmless = append(harmless[:maxDroppedSettings], fmt.Sprintf("and %d more", more))
+	}
+	return refusals, []string{fmt.Sprintf("the new version drops these settings of version %d: %s", present.Version, strings.Join(harmless, ", "))}
+}
+
+func countFiles(flags []string) int {
+	return len(slices.DeleteFunc(slices.Clone(flags), func(flag string) bool { return !isFileFlag(flag) }))
+}
+
+// changesResults reports whether a call could notice the loss of a setting. Labels and resources only decide
+// where and when it runs. A file can give way to a file with another name, as the rates of January do
+// to those of February, unless the code or an argument still has the old name.
+func changesResults(flag string, readers func() cargo.Readers, replacesFiles bool, args map[string]string) bool {
+	switch kind, name, _ := strings.Cut(flag, " "); kind {
+	case "--arg":
+		return readers().MayReadArg(name)
+	case "--file":
+		isInArg := slices.ContainsFunc(slices.Collect(maps.Values(args)), func(value string) bool { return strings.Contains(value, name) })
+		return !replacesFiles || isInArg || readers().Mentions(name)
+	case "--use", "--tags":
+		return true
+	}
+	return flag == allFiles
 }

@@ -24,8 +24,12 @@ const searchedNamespaces = 1000
 type service struct {
 	versions []version
 	parcels  []*cargo.Parcel
-	warnings []string // that do not depend on the present versions
-	force    bool
+	readers  func() cargo.Readers // nil for a rollback
+	// These findings do not depend on the present versions.
+	refusals, warnings []string
+
+	accept []string
+	force  bool
 }
 
 // version is a version of a deployment before its check.
@@ -102,34 +106,33 @@ func includes(pattern, other string) bool {
 // replace is one round of switchTo.
 func (c *Client) replace(ctx context.Context, present []*api.Deployment, next service) (*DeploymentInfo, error) {
 	var parts []*api.Deploy
-	var overridden []string
-	warnings := slices.Clone(next.warnings)
+	refusals, warnings := slices.Clone(next.refusals), slices.Clone(next.warnings)
 	for i, v := range next.versions {
-		part, verdict, err := compareVersions(present[i], v)
+		part, verdict, err := compareVersions(present[i], v, next.readers)
 		if err != nil {
 			return nil, err
 		}
-		if len(verdict.Refusals) > 0 && !next.force {
-			return nil, strandedState(present[i], v, verdict.Refusals)
-		}
 		parts = append(parts, part)
-		overridden = appendNew(overridden, verdict.Refusals)
+		refusals = appendNew(refusals, verdict.Refusals)
 		warnings = appendNew(warnings, verdict.Warnings)
 		warnings = appendNew(warnings, c.uncheckedWarning(ctx, v.Pattern, present[i].GetPattern()))
+	}
+	if err := next.checkAccepted(refusals); err != nil {
+		return nil, err
 	}
 	msg := parts[0]
 	msg.Others = parts[1:]
 	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
 	r, err := c.farm.Cargo.Do(ctx, call, next.parcels)
 	if next.force && errors.Is(err, ErrConflict) { // the first request has only asked what force overrides
-		overridden, msg.Force = append(overridden, err.Error()), true
+		refusals, msg.Force = append(refusals, err.Error()), true
 		r, err = c.farm.Cargo.Do(ctx, call, next.parcels)
 	}
 	if err != nil {
 		return nil, err
 	}
 	info := newDeployment(r.GetDeployment())
-	info.Unchanged, info.Warnings, info.Overridden = info.Version == msg.Base, warnings, overridden
+	info.Unchanged, info.Warnings, info.Overridden = info.Version == msg.Base, warnings, refusals
 	return info, nil
 }
 
@@ -143,28 +146,56 @@ func appendNew(list, texts []string) []string {
 	return list
 }
 
-func strandedState(present *api.Deployment, next version, refusals []string) error {
-	remedy := "docs/types.md has these steps"
-	if next.Restores != 0 {
-		remedy = "instead of a rollback, deploy the earlier source with these changes"
+// checkAccepted returns an error with the refusals that the user has not accepted.
+func (s service) checkAccepted(refusals []string) error {
+	var list strings.Builder
+	for _, refusal := range refusals {
+		if name := deploycheck.NameOf(refusal); !s.force && !slices.Contains(s.accept, name) {
+			fmt.Fprintf(&list, "  %s\n    if that does no harm, add --accept %s\n", refusal, name)
+		}
 	}
-	return fmt.Errorf("%w: the program cannot read all state that version %d may have stored:\n  %s\n"+
-		"%s; --force, or Force in Go, overrides the check", ErrConflict, present.Version, strings.Join(refusals, "\n  "), remedy)
+	if list.Len() == 0 {
+		return nil
+	}
+	remedy := "docs/types.md has these steps"
+	if s.versions[0].Restores != 0 {
+		remedy = "instead of a rollback, you can deploy the earlier source with these changes"
+	}
+	return fmt.Errorf("%w: this version could lose stored state or give wrong results:\n%s%s; in Go, the field Accept takes the place of --accept",
+		ErrConflict, &list, remedy)
+}
+
+// undoes reports whether a version is a rollback to code that is older than the present code. A second rollback
+// in a row is none, because it brings back what the first one has undone.
+func (v version) undoes(present *api.Deployment) bool {
+	if v.Restores == 0 || present == nil {
+		return false
+	}
+	origin := func(number uint64) uint64 {
+		for _, kept := range append([]*api.Deployment{present}, present.Earlier...) { // the newest first
+			if kept.Version == number && kept.Restores != 0 {
+				number = kept.Restores
+			}
+		}
+		return number
+	}
+	return origin(v.Restores) < origin(present.Version)
 }
 
 // compareVersions returns the request for a version, and the verdict about it. present can be nil.
-func compareVersions(present *api.Deployment, next version) (msg *api.Deploy, v deploycheck.Verdict, err error) {
+func compareVersions(present *api.Deployment, next version, readers func() cargo.Readers) (msg *api.Deploy, v deploycheck.Verdict, err error) {
 	var before *schema.Description
 	var unreadable error
 	if present != nil {
 		before, unreadable = deploycheck.Decode(present.Description)
 	}
-	v = deploycheck.CompareAs(next.Type, before, next.description)
+	v = deploycheck.CompareAs(next.Type, before, next.description, next.undoes(present))
 	if unreadable != nil {
 		v.Refusals = slices.Insert(v.Refusals, 0, "nothing was checked: "+unreadable.Error())
 	}
 	if before != nil {
-		v.Warnings = append(v.Warnings, droppedSettings(version{Deployment: present, description: before}, next)...)
+		refusals, warnings := droppedSettings(version{Deployment: present, description: before}, next, readers)
+		v.Refusals, v.Warnings = append(v.Refusals, refusals...), append(v.Warnings, warnings...)
 	}
 	msg = &api.Deploy{Deployment: next.Deployment, Base: present.GetVersion(), Changed: v.Changed}
 	if present != nil && present.Pattern != next.Pattern {

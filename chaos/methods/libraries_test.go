@@ -15,7 +15,8 @@ import (
 // outcome is what farm does with a type. The zero outcome means that all results are right, without a warning.
 type outcome struct {
 	refusal, warning string
-	unproved         string // a module that a deployment names, because the results are wrong
+	fault            string // a text in the refusal of a call whose results would be wrong
+	unproved         string // a module that a deployment refuses, because the results are wrong
 }
 
 // outcomes has the receivers of testdata/libraries.
@@ -66,8 +67,8 @@ var outcomes = map[string]outcome{
 	"ErrorType":  {},
 	"Visits":     {},
 	"Customer":   {warning: "the field V shares a *plans.Plan with the package-level variable plans.byName"},
-	"ErrorValue": {warning: "package-level variable plans.ErrClosed"},
-	"Lazy":       {warning: "Lazy.once is a sync.Once"},
+	"ErrorValue": {fault: "package-level variable plans.ErrClosed"},
+	"Lazy":       {fault: "Lazy.once: farm stores this sync.Once"},
 }
 
 func TestTypesOfLibraries(t *testing.T) {
@@ -104,6 +105,8 @@ func TestTypesOfLibraries(t *testing.T) {
 			case expected.unproved != "":
 			case expected.refusal != "":
 				u.fails(expected.refusal+": store plain data, or wrap it", coldStep(u, name, 0))
+			case expected.fault != "":
+				u.fails(expected.fault, coldStep(u, name, 0))
 			case expected.warning != "":
 				if stderr := u.run(coldStep(u, name, 0)).Stderr; !strings.Contains(stderr, expected.warning) {
 					t.Errorf("the call prints %q, want %q", stderr, expected.warning)
@@ -121,20 +124,20 @@ func TestTypesOfLibraries(t *testing.T) {
 	}
 }
 
-// checkUnproved checks that the first deployment of a program names exactly the unproved modules, and the second one none.
+// checkUnproved checks that the first deployment of a program refuses exactly the unproved modules, and the second one none.
 func (u *user) checkUnproved(program *tasks.Program) {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
 		if module := outcomes[name].unproved; module != "" {
-			list = append(list, module+" ("+name+".V)")
+			list = append(list, name+".V: farm copies the private pointers of the module "+module+",")
 		}
 	}
-	for _, want := range [][]string{{": " + strings.Join(list, ", ") + ". "}, nil} {
-		info, err := shared.client.Deploy(u.Context(), tasks.Deployment{Pattern: u.ns.Name() + "-*", Program: program})
+	for _, want := range [][]string{list, nil} {
+		info, err := shared.client.Deploy(u.Context(), tasks.Deployment{Pattern: u.ns.Name() + "-*", Program: program, Force: true})
 		u.must(err)
-		got := slices.DeleteFunc(info.Warnings, func(text string) bool { return !strings.Contains(text, "module") })
+		got := slices.DeleteFunc(info.Overridden, func(text string) bool { return !strings.Contains(text, "module") })
 		if !slices.EqualFunc(got, want, strings.Contains) {
-			u.Errorf("the deployment warns %q, want %q", got, want)
+			u.Errorf("the deployment overrides %q, want %q", got, want)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,6 +70,19 @@ func (f deployFolder) expect(line string, code int, texts ...string) commandResu
 	return r
 }
 
+var acceptFlags = regexp.MustCompile(` --accept \S+-[0-9a-f]{8}`)
+
+// acceptance checks that a command has one refusal for each text, and returns the flags that accept them.
+func (f deployFolder) acceptance(line string, texts ...string) string {
+	f.Helper()
+	r := f.expect(line, exitRefused, texts...)
+	flags := acceptFlags.FindAllString(r.err, -1)
+	if len(flags) != len(texts) {
+		f.Fatalf("%s: %+v; want %d refusals", line, r, len(texts))
+	}
+	return strings.Join(flags, "")
+}
+
 // edit writes the bank with some replacements.
 func (f deployFolder) edit(pairs ...string) {
 	writeTree(f.T, f.dir, map[string]string{"bank/bank.go": strings.NewReplacer(pairs...).Replace(bankSource)})
@@ -100,9 +114,10 @@ func TestDeploymentsOnARealFarm(t *testing.T) {
 	f.edit("Amount int32", "Amount int16", "Money int", "Cents int", "a.Money", "a.Cents")
 	f.expect("deploy --ns acct-* bank", exitRefused, "Account.Log[].Amount: int16 cannot hold each stored int32", "Money struct{} `farm:\"-\"`")
 	f.edit("Amount int32", "Amount int64\n\tNote string", "Entry", "Posting", "(n int)", "(n int, note string)", `"one "`, `"two "`)
-	f.expect("deploy --ns acct-* bank", exitRefused, "the waiting task later calls Account.Deposit")
+	withoutSettings := "deploy --ns acct-*" + f.acceptance("deploy --ns acct-* bank", "--arg fee: ", "--file motto: ") + " bank"
+	f.expect(withoutSettings, exitRefused, "the waiting task later calls Account.Deposit")
 	f.expect("task cancel later", 0)
-	f.expect("deploy --ns acct-* bank", 0, "version 2\n")
+	f.expect(withoutSettings, 0, "version 2\n", "--accept has overridden: --arg fee")
 	f.expect(`submit --ns acct-1 --call Account.Deposit --json-input [1,"x"]`, 0, "101\n")
 	f.expect("submit --ns acct-1 --call Account.Settings", 0, `"two "`)
 
@@ -167,6 +182,83 @@ func (f deployFolder) checkDeployersAtOnce(addrs []string) {
 	if !slices.Equal(versions, []uint64{7, 8, 9, 10}) {
 		f.Errorf("the clients have got the versions %d, want 7 to 10", versions)
 	}
+}
+
+// clubSource stores a constant with iota, an amount and an argument.
+const clubSource = `package club
+
+import (
+	"farm"
+	"sync"
+)
+
+type Role int
+
+const (
+	Viewer Role = iota
+	Editor
+	Admin
+	numRoles
+)
+
+type Cents int
+
+const Fee Cents = 30
+
+type Member struct {
+	Role  Role
+	Paid  Cents
+	once  sync.Once
+	names []string ` + "`farm:\"-\"`" + `
+}
+
+func (m *Member) Hire() { m.Role, m.Paid = Editor, m.Paid+Fee }
+
+func (m *Member) Report() []any {
+	return []any{m.Role == Editor, m.Paid, farm.Arg("vat")}
+}
+`
+
+func TestDeployRefusesWrongResults(t *testing.T) {
+	tier.Gate(t)
+	t.Parallel()
+	f := deployFolder{t, t.TempDir()}
+	startFarm(t, f.dir)
+	if !strings.Contains(f.expect("worker list -o {{.allows}}", 0).out, "program") && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		t.Skip("this machine cannot confine programs")
+	}
+	source := clubSource
+	edit := func(pairs ...string) {
+		source = strings.NewReplacer(pairs...).Replace(source)
+		writeTree(t, f.dir, map[string]string{"go.mod": "module app\n\ngo 1.26.0\n", "club/club.go": source})
+	}
+	edit()
+	f.expect("deploy --ns m-*=Member --arg vat=20 --arg unused=1 club", 0)
+	f.expect("call m-1 Hire", 0)
+
+	const daily = "deploy --ns m-*=Member --arg vat=20"
+	edit("= 30", "= 40", "Viewer", "Guest", "\tnumRoles", "\tOwner\n\tnumRoles")
+	f.expect(daily+" club", 0, "version 2\n", "Viewer is now Guest")
+	f.expect("call m-1 Report", 0, `[true,30,"20"]`)
+
+	edit("\tEditor\n", "\tAuthor\n\tEditor\n")
+	shift := f.acceptance(daily+" club", "1 was Editor and is now Author")
+	f.acceptance("deploy --ns m-*=Member"+shift+" club", "--arg vat: ")
+	f.expect("call m-1 Report", 0, `[true,30,"20"]`)
+	f.expect(daily+shift+" club", 0, "version 3\n")
+	f.expect(daily+shift+" club", 0, "nothing has changed")
+	f.expect("deployment rollback m-*", 0, "version 4 (rollback to 2)\n")
+	f.expect("call m-1 Report", 0, `[true,30,"20"]`)
+	f.acceptance("deployment rollback m-*", "1 was Editor and is now Author")
+	f.expect("deployment rollback"+shift+" m-*", 0, "version 5 (rollback to 3)\n")
+
+	edit("\tAdmin\n", "\tCritic\n\tAdmin\n", "\treturn []any", "\tm.once.Do(func() { m.names = []string{} })\n\treturn []any")
+	f.acceptance(daily+shift+" club", "3 was Admin and is now Critic", "Member.once: farm stores this sync.Once, but not names")
+	f.expect("submit --ns other --call Member.Report club", exitUsage, "farm stores this sync.Once")
+	edit("\tCritic\n", "", "sync.Once\n", "sync.Once `farm:\"-\"`\n")
+	f.expect(daily+shift+" club", 0, "version 6\n")
+	f.expect("call m-1 Hire", 0)
+	f.expect("call m-1 Report", 0, `[true,70,"20"]`)
 }
 
 func TestDeployUsage(t *testing.T) {

@@ -44,12 +44,13 @@ func TestServiceOnARealFarm(t *testing.T) {
 		t.Skip("this machine cannot confine programs")
 	}
 	writeTree(t, f.dir, map[string]string{"go.mod": "module app\n\ngo 1.26.0\n", "shop/shop.go": shopSource, "a": "1", "b": "2"})
-	f.expect("deploy --ns cart-eu-* shop", 0, "Cart and List share the field Items", "Cart can remove its namespace")
+	sharing := f.acceptance("deploy --ns cart-eu-* shop", "Items: Cart and List share this field", "Cart: its methods can remove their namespace")
+	f.expect("deploy --ns cart-eu-*"+sharing+" shop", 0)
 	f.expect("deploy --ns cart-eu-*=Kart shop", exitUsage, "it has Cart, List")
 	f.expect("deploy --ns cart-eu-*=Cart --ns list-*=List --arg currency=EUR --file a --file b --slots 5 shop", 0,
 		"cart-eu-* runs version 2\nlist-* runs version 2\n")
 	f.expect("submit --ns cart-eu-1 --call List.Currency", exitFailed, "has no method List.Currency")
-	f.expect("deploy --ns list-*=List shop", exitRefused, "list-* switches together with cart-eu-*")
+	f.expect("deploy --ns list-*=List --arg currency=EUR --file a --file b shop", exitRefused, "list-* switches together with cart-eu-*")
 	f.expect("deployment rollback cart-eu-*", exitRefused, "list-* has joined the service after version 1")
 	f.checkCallCommand()
 	f.checkNarrowToken(nodes.Addrs()[0])
@@ -57,8 +58,9 @@ func TestServiceOnARealFarm(t *testing.T) {
 
 	f.expect("call --detach --id timer --delay 1h cart-eu-1 Total", 0)
 	writeTree(t, f.dir, map[string]string{"shop/shop.go": strings.Replace(shopSource, "Count int", "Count, Cents int", 1)})
-	f.expect("deploy --ns cart-*=Cart --ns list-*=List --file a shop", 0, "cart-* runs version 3\n", "takes over the deployment cart-eu-*",
-		"Cart.Total has another result", "result.Cents", "version 2: --arg currency, --file b, --slots;")
+	const wider = "deploy --ns cart-*=Cart --ns list-*=List --file a"
+	f.expect(wider+f.acceptance(wider+" shop", "--arg currency: ", "--file b: ")+" shop", 0, "cart-* runs version 3\n",
+		"takes over the deployment cart-eu-*", "Cart.Total: the method has another result", "result.Cents", "version 2: --slots\n")
 	f.expect("deployment rollback list-*", 0, "list-* runs version 4 (rollback to 2)\ncart-* runs version 4\n")
 	f.expect("call list-1 Currency", 0, `"EUR"`)
 	f.expect("call cart-us-1 Total", 0, `{"Count":0}`)

@@ -19,6 +19,8 @@ type Description struct {
 	Types   []Type   // the first one stands for no type
 	// Flags has the settings of which the farm gets only the effect, such as "--file rates.csv". The client adds them.
 	Flags []string `json:",omitempty"`
+	// Inspected reports whether the client has set Struct.Removes and Field.Hazard. Releases up to 0.11 do not.
+	Inspected bool `json:",omitempty"`
 }
 
 // Ref is an index of Description.Types.
@@ -45,6 +47,8 @@ type Struct struct {
 	Fields Ref `json:",omitempty"`
 	// Declared has the sorted names of the types and imports that this version or an earlier one declares in a namespace.
 	Declared []string `json:",omitempty"`
+	// Removes reports whether its methods can call farm.RemoveNamespace. The client adds it.
+	Removes bool `json:",omitempty"`
 }
 
 // Method is an exported method.
@@ -108,7 +112,8 @@ type Type struct {
 	// Package is the import path of a named number, string or bool outside the standard library.
 	Package string `json:",omitempty"`
 	// Constants has the constants of such a type, and then those that earlier versions have
-	// removed. The client adds them. Releases 0.7 and 0.8 record none.
+	// removed. A field whose list with iota has no named type gets its own copy of its type for that
+	// list. The client adds them. Releases 0.7 and 0.8 record none.
 	Constants []Constant `json:",omitempty"`
 }
 
@@ -131,7 +136,21 @@ const (
 )
 
 // Constant is a package-level constant. Equal values have equal texts.
-type Constant struct{ Name, Value string }
+type Constant struct {
+	Name, Value string
+	// Releases up to 0.11 record neither of the following fields.
+	Role    Role `json:",omitempty"`
+	Removed bool `json:",omitempty"` // only an earlier version has it
+}
+
+// Role is the purpose of a constant. It is empty for an amount, such as a fee or a limit.
+type Role string
+
+// The roles.
+const (
+	Label   Role = "label"   // its value stands for its name, as in a list with iota
+	Derived Role = "derived" // it counts other constants of its type, or is computed from them
+)
 
 // Field is a stored field of a struct.
 type Field struct {
@@ -146,4 +165,6 @@ type Field struct {
 	Open bool `json:",omitempty"`
 	// EmbedsPointer marks an embedded pointer in a program that follows a new name of its type.
 	EmbedsPointer bool `json:",omitempty"`
+	// Hazard tells why the code would misread the field in another process, and names the remedy. The client adds it.
+	Hazard string `json:",omitempty"`
 }

@@ -30,22 +30,46 @@ func (s loadedSource) origin(ctx context.Context, p *Program) Origin {
 	return o
 }
 
-// Annotate adds the constants and the uses of types to the description of a program that has passed
-// CheckMethods. After an error the description is still valid.
+// Annotate adds the constants and the hazards of fields to the description of a program that
+// has passed CheckMethods. After an error the description is still valid.
 func (p *Program) Annotate(ctx context.Context, d *schema.Description) error {
-	return p.source.annotate(ctx, p, d)
+	s := p.source.(loadedSource)
+	err := errors.Join(s.AddConstants(ctx, p.Archs()[0], d), s.MarkHazards(ctx, d))
+	d.Inspected = err == nil
+	return err
 }
 
-func (s loadedSource) annotate(ctx context.Context, p *Program, d *schema.Description) error {
-	needsSource := func(t schema.Type) bool { return t.Package != "" || len(t.Holds) > 0 }
-	if !slices.ContainsFunc(d.Types, needsSource) {
+// MarkSpareTypes is like Annotate for the uses of the types in interfaces. It needs the folder as it was at the build.
+func (p *Program) MarkSpareTypes(ctx context.Context, d *schema.Description) error {
+	s := p.source.(loadedSource)
+	if !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Holds) > 0 }) {
 		return nil
 	}
 	if !s.stillGives(ctx, p) {
 		return errors.New("the source has changed since the build")
 	}
-	arch := p.Archs()[0]
-	return errors.Join(s.AddConstants(ctx, arch, d), s.MarkSpareTypes(ctx, arch, d))
+	return s.MarkSpareTypes(ctx, p.Archs()[0], d)
+}
+
+// Readers is gobuild.Readers.
+type Readers interface {
+	MayReadArg(name string) bool
+	Mentions(text string) bool
+}
+
+// Readers is gobuild.Package.Readers for a program that has passed CheckMethods.
+func (p *Program) Readers(ctx context.Context) Readers { return p.source.(loadedSource).Readers(ctx) }
+
+// CheckOnces returns an error if the receiver of a method stores a harmful sync.Once. p can be nil.
+func (p *Program) CheckOnces(ctx context.Context, method string) error {
+	if p == nil || p.source == nil {
+		return nil
+	}
+	fault, err := p.source.OnceFault(ctx, method)
+	if fault != "" {
+		return conn.Invalid(errors.New(fault))
+	}
+	return err
 }
 
 // CheckMethods returns an error unless a deployment can have the program.

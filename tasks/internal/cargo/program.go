@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/program/schema"
 	"farm/internal/tables/records"
 	"farm/tasks/internal/conn"
 )
@@ -26,7 +25,7 @@ type programSource interface {
 	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
 	parameters(function string) []string
 	origin(ctx context.Context, p *Program) Origin
-	annotate(ctx context.Context, p *Program, d *schema.Description) error
+	OnceFault(ctx context.Context, method string) (string, error)
 	inputType(ctx context.Context, function string) *records.Type
 	// asReleased returns the program that the last release would build from the source of p, or nil.
 	asReleased(ctx context.Context, p *Program) *Program

@@ -41,6 +41,7 @@ func (u user) deploy(d tasks.Deployment) deployed {
 func (d deployed) replace(next tasks.Deployment) {
 	d.Helper()
 	next.Pattern, next.Program = d.prefix+"*", d.program
+	next.Force = true // the receivers of these programs share namespaces on purpose
 	_, err := d.Deploy(d.Context(), next)
 	d.must(err)
 }
@@ -158,18 +159,6 @@ func TestObjectCannotChangeAnother(t *testing.T) {
 		if !strings.Contains(info.Stderr, "warning: Box."+field+" has changed between two calls") {
 			t.Errorf("after a write to %s the output is %q", field, info.Stderr)
 		}
-	}
-}
-
-// A warning about the stored fields can be the reason of the failure.
-func TestFailedCallShowsWarnings(t *testing.T) {
-	tier.Nightly(t)
-	d := use(t, boxes).deploy(tasks.Deployment{})
-	d.must(d.finish(d.task("lazy", "Lazy.First")).Err())
-	d.finish(d.task("lazy", "Lazy.Crash"))
-	info := d.finish(d.task("lazy", "Lazy.First"))
-	if info.Err() == nil || !strings.Contains(info.Stderr, "warning: index.once is a sync.Once") {
-		t.Errorf("the call has the error %v and the output %q, want a failure and a warning", info.Err(), info.Stderr)
 	}
 }
 

@@ -55,8 +55,8 @@ func (a *actions) deployCommand() *cli.Command {
 			"With =TYPE, the namespaces run only the methods of that struct. Repeat --ns for a service with several types: its patterns switch and roll back together. " +
 			"A pattern that includes the pattern of an earlier deployment of the package takes over its versions and timers.\n\n" +
 			"The program first runs once on a worker, where it describes its fields and methods. farm refuses it if it cannot read all state " +
-			"that earlier versions may have stored, or cannot take a call that waits (docs/reference/deployments.md). " +
-			"A version has only the settings of its own flags, and farm warns of those that it drops. Deploying the same program and settings again changes nothing.",
+			"that earlier versions may have stored, cannot take a call that waits, or introduces a wrong result, as a shifted list with iota does (docs/reference/deployments.md). " +
+			"A version has only the settings of its own flags, so farm also refuses a forgotten --arg, --file, --use or --tags. Deploying the same program and settings again changes nothing.",
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			o.folder, o.addr, o.json = args[0], c.String("addr"), c.Bool("json")
@@ -78,6 +78,7 @@ func (o *options) flags() []cli.Flag {
 				return nil
 			})},
 		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of these patterns beside its ordinary slots, for methods that wait for other servers", Destination: &d.Slots},
+		acceptFlag(&d.Accept),
 		forceFlag(&d.Force),
 		work.FileFlag(&o.files),
 		work.ArgFlag(&d.Args),
@@ -90,8 +91,16 @@ func (o *options) flags() []cli.Flag {
 	return flags
 }
 
+func acceptFlag(to *[]string) cli.Flag {
+	return &cli.GenericFlag{Name: "accept", Usage: "switch despite the one refusal that shows this `NAME`. The name accepts no other change, so it can stay in a script; may be repeated",
+		Value: cmdline.Setter(func(name string) error {
+			*to = append(*to, name)
+			return nil
+		})}
+}
+
 func forceFlag(to *bool) cli.Flag {
-	return &cli.BoolFlag{Name: "force", Usage: "switch even if that strands stored state or waiting calls, and print each refusal that this overrides", Destination: to}
+	return &cli.BoolFlag{Name: "force", Usage: "switch despite all refusals, also those for waiting calls, and print them", Destination: to}
 }
 
 // validate checks the options without a farm.
@@ -144,7 +153,7 @@ func (a *actions) runDeploy(ctx context.Context, o *options) (err error) {
 	if err != nil {
 		return err
 	}
-	return a.reportSwitch(info, o.json)
+	return a.reportSwitch(info, d.Force, o.json)
 }
 
 // explainWaiting tells why the first run of the program has not started after explainAfter. The caller must call stop.
@@ -168,12 +177,16 @@ func (a *actions) explainWaiting(ctx context.Context, conn *connect.Connection, 
 }
 
 // reportSwitch prints the result of a deployment or a rollback.
-func (a *actions) reportSwitch(i *tasks.DeploymentInfo, asJSON bool) error {
+func (a *actions) reportSwitch(i *tasks.DeploymentInfo, isForced, asJSON bool) error {
 	for _, text := range i.Warnings {
 		a.io.Message("warning: %s", text)
 	}
+	flag := "--accept"
+	if isForced {
+		flag = "--force"
+	}
 	for _, text := range i.Overridden {
-		a.io.Message("--force has overridden: %s", text)
+		a.io.Message("%s has overridden: %s", flag, text)
 	}
 	return a.io.PrintObject(asJSON, view.Deployment(i), func() {
 		if i.Unchanged {

@@ -104,23 +104,24 @@ func (a *actions) show(i *tasks.DeploymentInfo) {
 
 func (a *actions) rollbackCommand() *cli.Command {
 	var force bool
+	var accept []string
 	return &cli.Command{
 		Name: "rollback", Usage: "deploy an earlier version again", UsageText: "farm deployment rollback [flags] PATTERN",
 		Description: "The earlier program, with its files and settings, becomes a new version. It needs no source and no compiler. " +
-			"farm checks it like any other version, so it refuses a program that lacks a field of the present one. The stored state does not go back. " +
+			"farm checks it like any other version, so it refuses a program that lacks a field of the present one. It may undo a change of constants or settings. The stored state does not go back. " +
 			"All patterns that were deployed together go back together.",
 		Flags: cmdline.ClientFlags(
 			&cli.IntFlag{Name: "to", Usage: "restore version `N` (default: the version before the present one)"},
-			forceFlag(&force)),
+			acceptFlag(&accept), forceFlag(&force)),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			if c.IsSet("to") && c.Int("to") < 1 {
 				return cmdline.UsageErrorf(`deployment rollback: --to must name a version from "farm deployment show"`)
 			}
-			i, err := conn.RollbackDeployment(ctx, args[0], uint64(c.Int("to")), force)
+			i, err := conn.RollbackDeployment(ctx, args[0], uint64(c.Int("to")), force, accept...)
 			if err != nil {
 				return err
 			}
-			return a.reportSwitch(i, c.Bool("json"))
+			return a.reportSwitch(i, force, c.Bool("json"))
 		}),
 	}
 }

@@ -47,7 +47,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"call", "Queues", "queue key priority wait-for-room"},
 	{"call", "Connection", "addr"},
 
-	{"deploy", "What to run", "ns tags arch force"},
+	{"deploy", "What to run", "ns tags arch accept force"},
 	{"deploy", "Inputs", "file arg"},
 	{"deploy", "Placement", "slots cpus memory resource label use"},
 	{"deploy", "Outputs", "json o"},
@@ -127,7 +127,7 @@ var mainFlags = []flagText{
 	{"deploy", "ns", "serve PATTERN or PATTERN=TYPE; may be repeated"},
 	{"deploy", "file", "pass FILE to each call"},
 	{"deploy", "use", "let each call use GRANT, such as network"},
-	{"deploy", "force", "switch even if that strands stored state or waiting calls"},
+	{"deploy", "accept", "switch despite the one refusal that shows NAME"},
 
 	{"task list", "state", "select tasks in STATE, such as queued, running or failed"},
 	{taskChanges, "all", "select tasks of the whole farm"},

@@ -9,69 +9,90 @@ import (
 )
 
 // farm stores the value of a constant, not its name. So a new line in a list with iota changes the
-// meaning of stored values, although all types agree. That gets only a warning, because a constant
-// can also be a fee that is meant to change.
+// meaning of stored values, although all types agree. The check refuses that for labels. An amount
+// such as a fee is meant to change. Package gobuild tells them apart.
 
 const (
 	// maxConstants limits the constants of a description, which must fit into a deployment.
 	maxConstants = 5000
-	// maxShownConstants limits the changes that the warning about a type names.
+	// maxShownConstants limits the changes that the text about a type names.
 	maxShownConstants = 10
 )
 
-// compareConstants warns of the changed constants of the types that a comparison has paired.
+// compareConstants compares the constants of the types that a comparison has paired.
 func (v *Verdict) compareConstants(c *comparison) {
-	const text = "the constants of %s have changed, but objects and waiting messages keep their old values: %s. " +
-		"If this version undoes such a change, keep it, and correct what was stored in between. " +
-		"Otherwise roll back if stored values get another meaning, and give new constants unused values, as at the end of a list with iota"
-	for _, p := range c.withConstants {
-		old, now := c.Types[p.old], &c.Types[p.now]
-		changes, removed := changedConstants(old.Constants, now.Constants)
-		if now.ID == old.ID { // a later version could give their values to other names
-			now.Constants = slices.Concat(now.Constants, removed)
+	const remedy = "keep the value of each constant, and give new constants unused values, as at the end of a list with iota"
+	for _, s := range c.withConstants {
+		old, now := c.Types[s.old], &c.Types[s.now]
+		changes := changedConstants(old.Constants, now.Constants)
+		subject := s.path
+		if now.Package != "" {
+			subject = now.Text
 		}
-		if len(changes) > maxShownConstants {
-			changes = append(changes[:maxShownConstants], "and more")
+		isSharedType := now.Package == "" && len(now.Constants) == 0 // such as the int of all other fields
+		if now.ID == old.ID && !isSharedType {                       // a later version could give their values to other names
+			now.Constants = slices.Concat(now.Constants, changes.removed)
 		}
-		warning := fmt.Sprintf(text, now.Text, strings.Join(changes, "; "))
-		if len(changes) > 0 && !slices.Contains(v.Warnings, warning) {
-			v.Warnings = append(v.Warnings, warning)
+		if len(changes.shifted) > 0 {
+			v.refuseUnlessUndone(subject+": objects and waiting messages keep their values, but "+listChanges(changes.shifted), remedy)
+		} else if len(changes.renamed) > 0 {
+			v.Warnings = appendNew(v.Warnings, subject+": stored values get new names: "+listChanges(changes.renamed))
 		}
 	}
 }
 
-// changedConstants describes each old name with another value, and each old value with another
-// name. It also returns the constants of which neither the name nor the value is left.
-func changedConstants(old, now []schema.Constant) (changes []string, removed []schema.Constant) {
-	before, values := valuesByName(old), valuesByName(now)
-	names := map[string]string{}
+func listChanges(changes []string) string {
+	if more := len(changes) - maxShownConstants; more > 0 {
+		changes = append(changes[:maxShownConstants], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(changes, "; ")
+}
+
+// constantChanges is the difference between two versions of a list.
+type constantChanges struct {
+	shifted []string          // a stored value would get another meaning
+	renamed []string          // a new name has replaced the name of a value
+	removed []schema.Constant // neither the name nor the value is left
+}
+
+func changedConstants(old, now []schema.Constant) (changes constantChanges) {
+	before, byName := constantsByName(old), constantsByName(now)
+	byValue := map[string]schema.Constant{}
 	for _, c := range now {
-		if names[c.Value] == "" || before[c.Name] == c.Value {
-			names[c.Value] = c.Name
+		isBetter := byValue[c.Value].Name == "" || before[c.Name].Value == c.Value
+		if isBetter && !c.Removed && c.Role != schema.Derived {
+			byValue[c.Value] = c
 		}
 	}
 	for _, c := range old {
-		value, heir := values[c.Name], names[c.Value]
-		hasNewName := heir != "" && before[heir] != c.Value
+		namesake, isKept := byName[c.Name]
+		heir, hasHeir := byValue[c.Value]
+		hasNewName := hasHeir && before[heir.Name].Value != c.Value
+		_, heirIsOld := before[heir.Name]
+		isLabel := c.Role == schema.Label || namesake.Role == schema.Label || (!isKept && heir.Role == schema.Label)
 		switch {
-		case value == before[c.Name]:
+		case c.Role == schema.Derived, namesake.Value == c.Value:
+		case !isKept && !hasHeir:
+			c.Removed = true
+			changes.removed = append(changes.removed, c)
+		case !isLabel:
+		case hasNewName && !isKept && !c.Removed && !heirIsOld:
+			changes.renamed = append(changes.renamed, fmt.Sprintf("%s is now %s", c.Name, heir.Name))
 		case hasNewName:
-			changes = append(changes, fmt.Sprintf("%s was %s and is now %s", c.Value, c.Name, heir))
-		case value != "":
-			changes = append(changes, fmt.Sprintf("%s was %s and is now %s", c.Name, c.Value, value))
-		case heir == "":
-			removed = append(removed, c)
+			changes.shifted = append(changes.shifted, fmt.Sprintf("%s was %s and is now %s", c.Value, c.Name, heir.Name))
+		case isKept:
+			changes.shifted = append(changes.shifted, fmt.Sprintf("%s was %s and is now %s", c.Name, c.Value, namesake.Value))
 		}
 	}
-	return changes, removed
+	return changes
 }
 
-func valuesByName(list []schema.Constant) map[string]string {
-	values := map[string]string{}
+func constantsByName(list []schema.Constant) map[string]schema.Constant {
+	byName := map[string]schema.Constant{}
 	for _, c := range list {
-		values[c.Name] = c.Value
+		byName[c.Name] = c
 	}
-	return values
+	return byName
 }
 
 // limitConstants drops the lists for which the description has no space, and names their types.

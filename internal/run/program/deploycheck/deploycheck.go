@@ -5,6 +5,9 @@
 // convert only when they are next used, so the version must also read the values of all earlier ones. Most edits keep
 // that true by themselves: a wider number stays wider. The exceptions are the fields that a version discards or moves.
 // Compare records them in the new description (schema.Type.Former), so it never needs more than the present one.
+//
+// The check also refuses a version that reads all values, but would compute wrong results with them (constants.go,
+// hazards.go). A user who knows better accepts one refusal by its name (accept.go).
 package deploycheck
 
 import (
@@ -17,27 +20,33 @@ import (
 
 // Verdict is the result of Compare.
 type Verdict struct {
-	// Refusals are the changes that strand stored state, each with its path and its remedy.
+	// Refusals are the changes that strand stored state or cause wrong results, each with its subject and its remedy.
 	Refusals []string
+	// Warnings are facts about changes that cause no wrong result.
 	Warnings []string
 	// Changed has the sorted methods that cannot take all arguments of the present version.
 	Changed []string
 	// Description is the new description, with the fields that stored objects of earlier versions can still have.
 	Description *schema.Description
+
+	undoes bool // see CompareAs
 }
 
 // Compare checks whether a version can follow the present one, which is nil for a first deployment. It changes neither.
-func Compare(present, next *schema.Description) Verdict {
+func Compare(present, next *schema.Description) Verdict { return compare(present, next, false) }
+
+func compare(present, next *schema.Description, undoes bool) Verdict {
 	if present == nil {
 		present = &schema.Description{}
 	}
 	d, before := join(next, present)
-	v := Verdict{Warnings: newLibraryWarnings(d, before)}
+	v := Verdict{undoes: undoes}
 	for _, old := range before {
 		v.compareStruct(d, old, successor(old, before, d.Structs))
 		v.compareMethods(d, old, structNamed(d.Structs, old.Name))
-		v.Warnings = append(v.Warnings, changedResults(d, old, structNamed(d.Structs, old.Name))...)
+		v.compareResults(d, old, structNamed(d.Structs, old.Name))
 	}
+	v.Refusals = append(v.Refusals, newHazards(present, next)...)
 	for _, s := range d.Structs {
 		if s.Obstacle != "" && !s.Nested {
 			v.Warnings = append(v.Warnings, fmt.Sprintf("%s cannot be a receiver, so the deployment lacks its methods: %s", s.Name, s.Obstacle))
@@ -47,6 +56,22 @@ func Compare(present, next *schema.Description) Verdict {
 	v.Description = compact(d)
 	v.limitConstants()
 	return v
+}
+
+// refuseUnlessUndone refuses a change of meaning. If a rollback undoes such a change, the user only learns the fact.
+func (v *Verdict) refuseUnlessUndone(fact, remedy string) {
+	if v.undoes {
+		v.Warnings = appendNew(v.Warnings, fact)
+	} else {
+		v.Refusals = appendNew(v.Refusals, fact+": "+remedy)
+	}
+}
+
+func appendNew(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
 }
 
 // Methods returns the sorted methods that a deployment serves, such as Account.Deposit.
@@ -115,7 +140,7 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	switch {
 	case old.Nested && (now == nil || now.Fields == 0):
 	case now == nil:
-		c.refuse(old.Name, "the receiver is gone, so no call would reach its objects: keep the struct and its methods. If no namespace has used it, force the change")
+		c.refuse(old.Name, "the receiver is gone, so no call would reach its objects: keep the struct and its methods")
 	case now.Obstacle != "":
 		c.refuse(old.Name, "the receiver cannot be kept, because %s: %s", now.Obstacle, remedyWrap)
 	case now.Fields == 0:
@@ -133,7 +158,9 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	}
 	// The receiver around it has checked its stored values. Only the user knows whether it has namespaces too.
 	if len(c.refusals) > 0 {
-		v.Warnings = append(v.Warnings, fmt.Sprintf("if namespaces have %s as their receiver, they lose data: %s", old.Name, c.refusals[0]))
+		const text = "%s: if namespaces have this struct as their receiver, they lose data in %s: " +
+			"if it is only a part of other structs, name the receiver, as in --ns 'PATTERN=TYPE'"
+		v.Refusals = append(v.Refusals, fmt.Sprintf(text, old.Name, strings.Join(c.misfits, ", ")))
 	}
 }
 
@@ -151,7 +178,8 @@ func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
 	c.run(step{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
 	c.compareSpare(now.Name)
 	for _, f := range c.Types[now.Fields].Fields {
-		if slices.Contains(old.Declared, f.Name) && fieldNamed(c.Types[old.Fields], f.Name) == nil {
+		isNew := fieldNamed(c.Types[old.Fields], f.Name) == nil
+		if isNew && !old.Nested && slices.Contains(old.Declared, f.Name) {
 			c.refuse(now.Name+"."+f.Name, "the namespaces have a type or an import with the name of this new field: give the field another name")
 		}
 	}

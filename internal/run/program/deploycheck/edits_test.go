@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"unicode"
 
 	"farm/internal/program/schema"
 	"farm/namespace/value"
@@ -52,13 +53,14 @@ func TestSpareTypesOnlyGetAWarning(t *testing.T) {
 	wantTexts(t, "unchanged", deploy(t, unmarked, spare).Warnings)
 }
 
-// withStates describes a program whose type State has constants such as "Open=0 Paid=1".
+// withStates describes a program whose type State has constants such as "Open=0 Paid=1". They are
+// labels, unless their names begin with $ for an amount, or # for a derived constant.
 func withStates(constants string, isStored bool) *schema.Description {
 	d := &schema.Description{
 		Structs: []schema.Struct{{Name: "Order", Fields: 1}},
 		Types: []schema.Type{
 			1: {Kind: schema.KindStruct, Fields: []schema.Field{{Name: "State", Type: 2}}},
-			2: {Kind: "int", ID: "main.State", Text: "model.State"},
+			2: {Kind: "int", ID: "main.State", Text: "model.State", Package: "model"},
 		},
 	}
 	if !isStored {
@@ -66,23 +68,37 @@ func withStates(constants string, isStored bool) *schema.Description {
 	}
 	for c := range strings.FieldsSeq(constants) {
 		name, number, _ := strings.Cut(c, "=")
-		d.Types[2].Constants = append(d.Types[2].Constants, schema.Constant{Name: name, Value: number})
+		role, isMarked := map[byte]schema.Role{'$': "", '#': schema.Derived}[name[0]]
+		if !isMarked {
+			role = schema.Label
+		}
+		d.Types[2].Constants = append(d.Types[2].Constants, schema.Constant{Name: strings.TrimLeft(name, "$#"), Value: number, Role: role})
 	}
 	return d
 }
 
 func TestChangedConstants(t *testing.T) {
-	for history, want := range map[string][]string{
-		"Open=0 Sent=1, Open=0 Paid=1 Sent=2":     {": 1 was Sent and is now Paid. "},
-		"Open=0 Sent=1, Open=0 Sent=5":            {": Sent was 1 and is now 5. "},
-		"Open=0 Sent=1, Sent=0 Open=1":            {": 0 was Open and is now Sent; 1 was Sent and is now Open. "},
-		"Open=0 Sent=1, Open=0, Open=0 Lost=1":    {": 1 was Sent and is now Lost. "},
-		"Open=0 Sent=1, Open=0 Sent=1 Lost=2":     nil,
-		"Open=0 First=0, New=0 Open=0":            nil,
-		"Open=0 Sent=1, Open=0":                   nil,
-		"Open=0, New=0 Open=1, New=0 Open=1":      nil,
-		", Open=0 Sent=1":                         nil, // release 0.8 records none
-		strings.Repeat("Open=0 ", maxConstants+1): {"misses changes in those of model.State"},
+	for history, want := range map[string]struct{ refusal, warning string }{
+		"Open=0 Sent=1, Open=0 Paid=1 Sent=2":                {refusal: "but 1 was Sent and is now Paid: "},
+		"Open=0 Sent=1, Open=0 Sent=5":                       {refusal: "but Sent was 1 and is now 5: "},
+		"Open=0 Sent=1, Sent=0 Open=1":                       {refusal: "but 0 was Open and is now Sent; 1 was Sent and is now Open: "},
+		"Open=0 Paid=1 Sent=2, Open=0 Sent=1":                {refusal: "but 1 was Paid and is now Sent; Sent was 2 and is now 1: "},
+		"Open=0 Sent=1, Open=0, Open=0, Open=0 Lost=1":       {refusal: "but 1 was Sent and is now Lost: "},
+		"Open=0 #Default=0, New=0 Open=1 #Default=0":         {refusal: "but 0 was Open and is now New: "},
+		"$Open=0 $Sent=1, Open=0 Paid=1 Sent=2":              {refusal: "1 was Sent"}, // release 0.11 records no roles
+		"Open=0 Sent=1, Open=0 Shipped=1, Open=0 Done=1":     {warning: "Shipped is now Done"},
+		"Open=0 Sent=1, Open=0 Sent=1 Lost=2":                {},
+		"Open=0 First=0, New=0 Open=0":                       {},
+		"Open=0 Sent=1, Open=0":                              {},
+		"Open=0 Sent=1, Open=0, Open=0 Sent=1":               {},
+		"Open=0 #num=1, Open=0 Sent=1 #num=2":                {},
+		"$Open=0 $num=1, Open=0 Sent=1 #num=2":               {},
+		"Open=0 Sent=1 #num=2, Open=0 #num=1":                {},
+		"Open=0 Sent=1 #Default=0, Open=0 Sent=1 #Default=1": {},
+		"$Basic=5 $Pro=9, $Basic=9 $Pro=15":                  {},
+		"$Basic=5 $Pro=9, $Basic=5, $Basic=5 $Plus=9":        {},
+		", Open=0 Sent=1":                                    {}, // release 0.8 records none
+		strings.Repeat("Open=0 ", maxConstants+1):            {warning: "misses changes in those of model.State"},
 	} {
 		for _, isStored := range []bool{true, false} {
 			var versions []*schema.Description
@@ -90,8 +106,8 @@ func TestChangedConstants(t *testing.T) {
 				versions = append(versions, withStates(constants, isStored))
 			}
 			v := deploy(t, versions...)
-			wantTexts(t, history, v.Refusals)
-			wantTexts(t, history, v.Warnings, want...)
+			wantTexts(t, history, v.Refusals, strings.FieldsFunc(want.refusal, unicode.IsControl)...)
+			wantTexts(t, history, v.Warnings, strings.FieldsFunc(want.warning, unicode.IsControl)...)
 		}
 	}
 }
@@ -144,10 +160,10 @@ func TestReplacedFieldLeavesTheInterfacesAlone(t *testing.T) {
 	}
 }
 
-// A second rollback would bring the harmful version back.
-func TestRollbackOfConstantsAdvisesNoRollback(t *testing.T) {
-	good, bad := withStates("Open=0 Sent=1", true), withStates("Open=0 Paid=1 Sent=2", true)
-	wantTexts(t, "rollback", deploy(t, good, bad, good).Warnings, "If this version undoes such a change, keep it")
+func TestRollbackUndoesAShift(t *testing.T) {
+	v := CompareAs("", withStates("Open=0 Paid=1 Sent=2", true), withStates("Open=0 Sent=1", true), true)
+	wantTexts(t, "refusals", v.Refusals)
+	wantTexts(t, "warnings", v.Warnings, "1 was Paid and is now Sent")
 }
 
 func TestConstantsOfSpareTypesDoNotCount(t *testing.T) {

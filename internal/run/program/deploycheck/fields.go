@@ -183,7 +183,9 @@ func (m *matching) discard(r route, target *schema.Field) {
 		m.refuse(m.path+r.String(), "keys of the map could become equal without this field: keep the map, add a map with the new keys, and move the entries")
 	}
 	// The variable would stay. It could share memory with the other fields, or return with old data after a rollback.
-	if m.isReceiver && target == nil {
+	// But a lock has no data, and a Once that builds a cache must be able to get the tag.
+	mayStay := isLock(m.Description, r.field()) || isOnce(m.Description, r.field())
+	if m.isReceiver && target == nil && !mayStay {
 		m.refuse(m.path+r.String(), "a stored field of the receiver cannot become a cache: give the cache another name, and add the line %s", tombstone(r.field()))
 	}
 	if !r.field().Removed || target == nil {

@@ -26,7 +26,7 @@ func (c *comparison) compareHeld(s step) {
 		case !exists:
 			c.refuse(path, "the interface can hold this type, which is gone, has another name in the namespace, or lacks a method: "+
 				"keep the type with its name and its methods, and an import of its package. "+
-				"An instance of a generic type, or a type that two packages of one name declare, also needs a line such as var _ = Changed[int]{}. If no object holds it, force the change")
+				"An instance of a generic type, or a type that two packages of one name declare, also needs a line such as var _ = Changed[int]{}")
 		case needsPointer:
 			c.refuse(path, "only a pointer to this type implements the interface: keep the value receivers of its methods")
 		case c.isSpare(s, old):

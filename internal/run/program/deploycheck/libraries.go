@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"go/token"
 	"slices"
-	"strings"
 
 	"farm/internal/program/schema"
 )
 
 // farm copies the private fields of any library. Their meaning can depend on the process, as with a pointer to a
-// package-level variable, and on the library's version. No check can see that, so this file names the doubt.
+// package-level variable, and on the library's version. No check can see that, so the user must wrap such a type, or accept the doubt.
 
 // proved has the modules whose types keep their behaviour in TestTypesOfLibraries of package chaos/methods.
 var proved = []string{
@@ -49,57 +48,38 @@ func privateFields(d *schema.Description, t schema.Type) (names []string) {
 	return names
 }
 
-// storedLibraries returns the shortest path to the private fields of each module.
-func storedLibraries(d *schema.Description, structs []schema.Struct) (uses []libraryUse) {
-	var queue []schema.Ref
-	paths := map[schema.Ref]string{0: ""}
-	add := func(r schema.Ref, path string) {
-		if _, known := paths[r]; !known {
-			queue, paths[r] = append(queue, r), path
-		}
-	}
-	for _, s := range structs {
-		if !s.Nested {
-			add(s.Fields, s.Name)
-		}
-	}
-	for ; len(queue) > 0; queue = queue[1:] {
-		t, path := d.Types[queue[0]], paths[queue[0]]
-		if t.Module != "" && len(privateFields(d, t)) > 0 && !usesModule(uses, t.Module) {
-			uses = append(uses, libraryUse{path, t.Module})
-		}
-		for _, f := range t.Fields {
-			add(f.Type, path+"."+f.Name)
-		}
-		for _, inner := range append([]schema.Ref{t.Key, t.Elem}, t.Holds...) {
-			if d.Types[d.Held(inner)].Use != schema.Spare {
-				add(inner, path)
+// hasPrivatePointer reports whether an unexported field of a struct can lead to memory outside the value.
+func hasPrivatePointer(d *schema.Description, t schema.Type) bool {
+	return slices.ContainsFunc(privateFields(d, t), func(name string) bool {
+		inner := d.Types[fieldNamed(t, name).Type]
+		for range d.Types { // a slice can contain itself
+			if inner.Kind == schema.KindPointer || inner.Kind == schema.KindInterface {
+				return true
 			}
+			if inner.Elem == 0 {
+				break
+			}
+			inner = d.Types[inner.Elem]
+		}
+		return false
+	})
+}
+
+// libraryHazards returns a hazard for each unproved module whose private pointers the objects store.
+func libraryHazards(d *schema.Description) (list []hazard) {
+	const text = "%s: farm copies the private pointers of the module %s, and cannot tell whether they mean the same in another process: %s"
+	known := slices.Clone(proved)
+	for t, path := range storedTypes(d) {
+		if t.Module != "" && !slices.Contains(known, t.Module) && hasPrivatePointer(d, t) {
+			known = append(known, t.Module)
+			list = append(list, hazard{causes: []string{"module " + t.Module}, refusal: fmt.Sprintf(text, path, t.Module, remedyWrap)})
 		}
 	}
-	return uses
+	return list
 }
 
 func usesModule(uses []libraryUse, module string) bool {
 	return slices.ContainsFunc(uses, func(u libraryUse) bool { return u.module == module })
-}
-
-// newLibraryWarnings returns at most one warning, which lists the unproved modules whose private
-// fields the earlier structs have not stored.
-func newLibraryWarnings(d *schema.Description, before []schema.Struct) []string {
-	const text = "farm copies private fields of these modules, and cannot tell whether they mean the same in another process: %s. " +
-		"To be safe, move each value to a new field with plain data, or with a wrapper that has MarshalBinary, UnmarshalBinary and the tag `farm:\"binary\"`"
-	var list []string
-	known := storedLibraries(d, before)
-	for _, u := range storedLibraries(d, d.Structs) {
-		if !slices.Contains(proved, u.module) && !usesModule(known, u.module) {
-			list = append(list, u.module+" ("+u.path+")")
-		}
-	}
-	if len(list) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf(text, strings.Join(list, ", "))}
 }
 
 // libraryAt returns the library that decides the types of a step. If a library's type has kept its name and its type
@@ -138,7 +118,7 @@ func (c *comparison) compareWithLibraries(s step) {
 		c.refuse(use.path, "this version of the module %s cannot hold the stored fields of its types: %s", use.module, remedyUpgrade)
 	case changed && !usesModule(c.upgraded, use.module):
 		c.upgraded = append(c.upgraded, use)
-		c.warn(use.path, "this version of the module %s has new private fields in %s. They are zero in stored values, which the module may not expect, "+
-			"so try an old object now. If it fails, roll back with --force, %s", use.module, c.Types[s.now].Text, remedyUpgrade)
+		c.refuse(use.path, "this version of the module %s has new private fields in %s. They are zero in stored values, which the module may not expect: %s",
+			use.module, c.Types[s.now].Text, remedyUpgrade)
 	}
 }

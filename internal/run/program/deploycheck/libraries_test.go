@@ -18,6 +18,8 @@ func withSet(module string, setFields []schema.Field, itemField string) *schema.
 			3: {Kind: schema.KindSlice, Text: "[]Like", Elem: 4},
 			4: {Kind: schema.KindStruct, ID: "main.Like", Text: "Like", Fields: []schema.Field{{Name: itemField, Type: 5}}},
 			5: {Kind: "int", Text: "int"},
+			6: {Kind: schema.KindSlice, Text: "[]*Like", Elem: 7},
+			7: {Kind: schema.KindPointer, Text: "*Like", Elem: 4},
 		},
 	}
 }
@@ -26,15 +28,18 @@ func TestPrivateFieldsOfLibraries(t *testing.T) {
 	const module = "example.com/set"
 	items := []schema.Field{{Name: "items", Type: 3}}
 	first := withSet(module, items, "user")
-	wantTexts(t, "first version", deploy(t, first).Warnings, "in another process: "+module+" (Post.Likes). ")
-	wantTexts(t, "second version", deploy(t, first, first).Warnings)
-	wantTexts(t, "proved module", deploy(t, withSet(proved[0], items, "user")).Warnings)
-	wantTexts(t, "exported fields", deploy(t, withSet(module, []schema.Field{{Name: "Items", Type: 3}}, "user")).Warnings)
+	pointers := []schema.Field{{Name: "items", Type: 6}}
+	doubtful := withSet(module, pointers, "user")
+	wantTexts(t, "plain data", deploy(t, first).Refusals)
+	wantTexts(t, "first version", deploy(t, doubtful).Refusals, "Post.Likes: farm copies the private pointers of the module "+module)
+	wantTexts(t, "second version", over(doubtful, doubtful))
+	wantTexts(t, "proved module", deploy(t, withSet(proved[0], pointers, "user")).Refusals)
+	wantTexts(t, "exported fields", deploy(t, withSet(module, []schema.Field{{Name: "Items", Type: 6}}, "user")).Refusals)
 
 	const upgrade = "Post.Likes: this version of the module " + module
 	longer := withSet(module, append(items, schema.Field{Name: "count", Type: 5}), "user")
-	wantTexts(t, "new private field", deploy(t, first, longer).Warnings, upgrade+" has new private fields")
-	wantTexts(t, "after the upgrade", deploy(t, first, longer, longer).Warnings)
+	wantTexts(t, "new private field", deploy(t, first, longer).Refusals, upgrade+" has new private fields")
+	wantTexts(t, "after the upgrade", Compare(deploy(t, first, longer).Description, longer).Refusals)
 	wantTexts(t, "lost private field", deploy(t, longer, first).Refusals, upgrade+" cannot hold")
 	wantTexts(t, "other private type", deploy(t, first, withSet(module, []schema.Field{{Name: "items", Type: 5}}, "user")).Refusals, upgrade+" cannot hold")
 	wantTexts(t, "edit of the user", deploy(t, first, withSet(module, items, "who")).Refusals, "Post.Likes.items[].user: the field is gone")

@@ -127,9 +127,9 @@ func (c *comparison) checkTarget(path string, f protoField, fields, targets []pr
 	keepsTarget := func(other protoField) bool { return other.Name == target.Name && c.targetOf(other, targets) == target }
 	switch {
 	case target == nil && f.Number == 0 && len(targets) > 0:
-		c.warn(path, "the field is gone or renamed. The farm that deployed it has not noted its number, so check that no field of another type or meaning has that number")
+		c.refuse(path, "the field is gone or renamed. The farm that deployed it has not noted its number, so check that no field of another type or meaning has that number")
 	case target == nil && slices.ContainsFunc(targets, func(g protoField) bool { return g.Name == f.Name }):
-		c.warn(path, "the field has another number and another type, so it is empty in stored messages: %s", remedyNumber)
+		c.refuse(path, "the field has another number and another type, so it is empty in stored messages: %s", remedyNumber)
 	case target == nil, f.Number == 0:
 	case target.Name != f.Name && slices.ContainsFunc(fields, keepsTarget):
 		c.refuse(path, "the field is gone, and %[1]s has taken its number: give %[1]s its old number, or a name that the message has not used", target.Name)

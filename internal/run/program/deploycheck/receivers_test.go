@@ -2,7 +2,9 @@ package deploycheck
 
 import (
 	"reflect"
+	"regexp"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,23 +29,90 @@ func TestTypedPattern(t *testing.T) {
 	if got := Methods(as("Account", second)); !slices.Equal(got, []string{"Account.Deposit"}) {
 		t.Errorf("the pattern serves %q", got)
 	}
-	typed := CompareAs("Account", first, as("Account", second))
+	typed := CompareAs("Account", first, as("Account", second), false)
 	wantTexts(t, "changed helper", typed.Refusals)
 	wantTexts(t, "first type", typed.Warnings, "no call reaches objects of Helper")
-	wantTexts(t, "same type", CompareAs("Account", typed.Description, as("Account", first)).Warnings)
-	wantTexts(t, "other type", CompareAs("Helper", typed.Description, as("Helper", second)).Refusals, "Money: the field is gone")
+	wantTexts(t, "same type", CompareAs("Account", typed.Description, as("Account", first), false).Warnings)
+	wantTexts(t, "other type", CompareAs("Helper", typed.Description, as("Helper", second), false).Refusals, "Money: the field is gone")
 	first.Structs[1].Nested = true
-	wantTexts(t, "nested type", CompareAs("Helper", first, as("Helper", second)).Refusals, "Helper.Text: the field is gone")
+	wantTexts(t, "nested type", CompareAs("Helper", first, as("Helper", second), false).Refusals, "Helper.Text: the field is gone")
 }
 
-func TestSharingWarnings(t *testing.T) {
-	apart := withHelper[struct{ Money int }, struct{ Text string }](t)
-	wantTexts(t, "apart", SharingWarnings(apart, nil))
-	wantTexts(t, "remover", SharingWarnings(apart, []string{"Helper"}), "Helper can remove its namespace, and with it the fields and timers of Account")
-	shared := withHelper[struct{ Money, Items int }, struct{ Items string }](t)
-	wantTexts(t, "shared", SharingWarnings(shared, nil), "Account and Helper share the field Items")
+// over returns the refusals of a version whose predecessor was deployed despite its own refusals.
+func over(present, next *schema.Description) []string {
+	return Compare(Compare(nil, present).Description, next).Refusals
+}
+
+func TestSharedFields(t *testing.T) {
+	type (
+		one struct {
+			Mu    sync.Mutex
+			Items int
+		}
+		two struct {
+			Mu           sync.Mutex
+			Items, Money int
+		}
+	)
+	wantTexts(t, "only a lock", deploy(t, withHelper[one, struct{ Mu sync.Mutex }](t)).Refusals)
+	shared := withHelper[two, one](t)
+	wantTexts(t, "first version", deploy(t, shared).Refusals, "Items: Account and Helper share this field")
+	wantTexts(t, "again", over(shared, shared))
+	wantTexts(t, "further field", over(shared, withHelper[two, two](t)), "Money: Account and Helper share")
+	wantTexts(t, "with a type", deploy(t, succeeds(Target{Type: "Account"}.Served(shared))(t)).Refusals)
 	shared.Structs[1].Nested = true
-	wantTexts(t, "nested", SharingWarnings(shared, []string{"Account"}))
+	wantTexts(t, "nested", deploy(t, shared).Refusals)
+}
+
+func TestRemovers(t *testing.T) {
+	version := func(inspected bool, removers ...string) *schema.Description {
+		d := withHelper[struct{ Money int }, struct{ Text string }](t)
+		d.Inspected = inspected
+		MarkRemovers(d, removers)
+		return d
+	}
+	removing := version(true, "Helper")
+	wantTexts(t, "new", over(version(true), removing), "Helper: its methods can remove their namespace, and with it the fields and timers of Account")
+	wantTexts(t, "again", over(removing, removing))
+	wantTexts(t, "over release 0.11", over(version(false), removing))
+}
+
+func TestStoredOnce(t *testing.T) {
+	type (
+		alone  struct{ Once sync.Once }
+		beside struct {
+			Once  sync.Once
+			Index []int `farm:"-"`
+		}
+		tagged struct {
+			Once  sync.Once `farm:"-"`
+			Index []int     `farm:"-"`
+		}
+	)
+	version := func(d *schema.Description, inspected bool, hazard string) *schema.Description {
+		fields := &d.Types[d.Structs[0].Fields]
+		d.Inspected, fields.Text, fields.Fields[0].Hazard = inspected, "bank.Account", hazard
+		return d
+	}
+	harmful := version(describe[beside](t), true, "it fills Index")
+	wantTexts(t, "new", over(version(describe[beside](t), true, ""), harmful), "Account.Once: it fills Index")
+	wantTexts(t, "again", over(harmful, harmful))
+	wantTexts(t, "over release 0.11", over(version(describe[beside](t), false, ""), harmful))
+	wantTexts(t, "new over release 0.11", over(version(describe[alone](t), false, ""), harmful), "Account.Once")
+	wantTexts(t, "remedy", deploy(t, describe[beside](t), describe[tagged](t), describe[tagged](t)).Refusals)
+}
+
+func TestNamesOfRefusals(t *testing.T) {
+	name := func(constants string) string {
+		return NameOf(deploy(t, withStates("Open=0 Sent=1", true), withStates(constants, true)).Refusals[0])
+	}
+	first := name("Open=0 Paid=1 Sent=2")
+	if !regexp.MustCompile(`^model\.State-[0-9a-f]{8}$`).MatchString(first) {
+		t.Errorf("the name is %s", first)
+	}
+	if same, other := name("Open=0 Paid=1 Sent=2 Lost=3"), name("Open=0 Lost=1 Sent=2"); same != first || other == first {
+		t.Errorf("%s is %s for the same shift, and %s for another one", first, same, other)
+	}
 }
 
 func TestChangedResults(t *testing.T) {
@@ -83,6 +152,8 @@ func TestChangedResults(t *testing.T) {
 	check("wider", int8(0), 0, "fail to read result after")
 	check("new field", []line{}, []longer{}, "fail to read result[].Size")
 	check("removed field", longer{}, line{}, "get no value for result.Size")
+	wantTexts(t, "removed field", deploy(t, returning(longer{}), returning(line{})).Refusals, "result.Size")
+	wantTexts(t, "rollback of a new field", CompareAs("", returning(longer{}), returning(line{}), true).Refusals)
 	check("no result", 0, nil, "another number of values")
 	wantTexts(t, "unknown result", deploy(t, returning(0), describe[line](t)).Warnings)
 }

@@ -56,6 +56,13 @@ func AddSignatures(d *schema.Description, texts map[string]string) {
 	}
 }
 
+// MarkRemovers records the structs whose methods can remove their namespace.
+func MarkRemovers(d *schema.Description, names []string) {
+	for i, s := range d.Structs {
+		d.Structs[i].Removes = slices.Contains(names, s.Name)
+	}
+}
+
 // MarkReads permits reads of the methods with the given names, such as Account.Balance.
 func MarkReads(d *schema.Description, methods []string) {
 	for _, s := range d.Structs {

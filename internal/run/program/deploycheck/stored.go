@@ -138,6 +138,7 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 		t := from.Types[originals[i]]
 		if !keepFormer {
 			t.Former = nil
+			t.Constants = slices.DeleteFunc(slices.Clone(t.Constants), func(c schema.Constant) bool { return c.Removed })
 		}
 		redirect(typeRefs(&t))
 		to.Types[copies[originals[i]]] = t
@@ -146,16 +147,16 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 }
 
 // join returns a copy of the next description that also has the present types, and the present structs. The next one
-// has former fields after a rollback, but the present one knows better.
+// has former fields and removed constants after a rollback, but the present one knows better.
 func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
-	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Types: []schema.Type{{}}}
+	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Inspected: next.Inspected, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, next, false)
 	return d, copyTypes(d, present, true)
 }
 
 // compact returns a description without the types that its structs do not use.
 func compact(joined *schema.Description) *schema.Description {
-	d := &schema.Description{Format: joined.Format, Package: joined.Package, Flags: joined.Flags, Types: []schema.Type{{}}}
+	d := &schema.Description{Format: joined.Format, Package: joined.Package, Flags: joined.Flags, Inspected: joined.Inspected, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, joined, true)
 	return d
 }

@@ -32,9 +32,9 @@ type comparison struct {
 	misfits    []string // the path of each refusal
 	lost       []string // the paths of the old fields with data that have no place
 	warnings   []string
-	upgraded   []libraryUse // that have a warning
+	upgraded   []libraryUse // that have a refusal for new private fields
 
-	withConstants []pair   // whose old types have constants
+	withConstants []step   // whose old types have constants
 	spare         []step   // that wait for compareSpare
 	spareChanged  []string // the texts of the spare types that are gone, or cannot hold their old values
 }
@@ -92,7 +92,7 @@ func (c *comparison) compare(s step) {
 		return
 	}
 	if len(old.Constants) > 0 {
-		c.withConstants = append(c.withConstants, s.pair)
+		c.withConstants = append(c.withConstants, s)
 	}
 	switch old.Kind {
 	case schema.KindArray:
@@ -109,10 +109,21 @@ func (c *comparison) compare(s step) {
 	case schema.KindInterface:
 		c.compareHeld(s)
 	case schema.KindBinary, schema.KindProtobuf:
-		if old.Text != now.Text {
-			c.warn(s.path, "%s stores itself, so farm cannot check that %s reads its bytes", old.Text, now.Text)
-		}
+		c.compareSelfStored(s.path, old, now)
 	default:
+	}
+}
+
+// compareSelfStored compares two types that store themselves. Only the user's own types can have been renamed.
+func (c *comparison) compareSelfStored(path string, old, now schema.Type) {
+	const text = "%s stores itself, so farm cannot check that %s reads its bytes"
+	isOfLibrary := old.Module != "" || now.Module != ""
+	switch {
+	case old.Text == now.Text:
+	case isOfLibrary && old.Kind == schema.KindBinary:
+		c.refuse(path, text+": "+remedyReplace, old.Text, now.Text)
+	default:
+		c.warn(path, text, old.Text, now.Text)
 	}
 }
 

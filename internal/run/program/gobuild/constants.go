@@ -3,9 +3,12 @@ package gobuild
 import (
 	"context"
 	"fmt"
+	"go/ast"
 	"go/constant"
+	"go/token"
 	"go/types"
 	"hash/crc32"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +17,8 @@ import (
 
 // maxConstantText is the greatest length of a value that a description has in full, in bytes.
 const maxConstantText = 60
+
+var mentionsIota = regexp.MustCompile(`\biota\b`)
 
 // AddConstants sets schema.Type.Constants in the description of the program. It finds the constants
 // in the package of their type, and in all packages of the user.
@@ -24,78 +29,155 @@ func (p *Package) AddConstants(ctx context.Context, arch string, d *schema.Descr
 			owners[t.Package] = true
 		}
 	}
-	if len(owners) == 0 {
+	if len(owners) == 0 && !anyMatches(p.ownSources(ctx), mentionsIota) {
 		return nil
 	}
-	packages, err := p.checkDeclarations(ctx, arch, owners)
+	x, err := p.inspect(ctx, arch, owners)
 	if err != nil {
 		return err
 	}
-	byType := constantsIn(packages)
+	lists := x.constantLists()
 	for i, t := range d.Types {
 		_, name, _ := strings.Cut(t.Text, ".")
-		d.Types[i].Constants = byType[t.Package+"."+name]
+		if at := slices.IndexFunc(lists, func(l *constantList) bool { return l.typeName == t.Package+"."+name }); at >= 0 {
+			d.Types[i].Constants = lists[at].describe()
+		}
+	}
+	for _, l := range lists {
+		l.addToFields(d)
 	}
 	return nil
 }
 
-// checkDeclarations returns the types of the user's packages, and of those with the given paths.
-// It also reads their direct imports, because a constant can be 5 * time.Second.
-func (p *Package) checkDeclarations(ctx context.Context, arch string, paths map[string]bool) (packages []*types.Package, err error) {
-	list, err := p.list(ctx, arch, nil, "-deps", ".")
-	if err != nil {
-		return nil, p.compileError(err)
-	}
-	all := map[string]listed{}
-	imports := &nearImports{p: p, unread: map[string]listed{}, checked: map[string]*types.Package{"unsafe": types.Unsafe}}
-	for _, l := range list { // each package follows its imports
-		path := l.ImportPath
-		all[path] = l
-		isOwn := path == p.Path || (l.Module != nil && l.Module.Main)
-		if !isOwn && !paths[path] {
-			continue
-		}
-		s, err := p.parse(l)
-		if err != nil {
-			return nil, err
-		}
-		for _, imported := range importPaths(s.Files...) {
-			imports.unread[imported] = all[imported]
-		}
-		if l.Name == "main" { // as reflect calls it
-			path = "main"
-		}
-		imports.checked[path] = imports.check(path, s, nil)
-		packages = append(packages, imports.checked[path])
-	}
-	return packages, nil
+// constantList has the constants of one named type, or one group with iota whose constants lack such a type.
+type constantList struct {
+	typeName string // such as example.com/shop.State; empty for such a group
+	members  []*member
+	computes bool          // the code adds or multiplies values of the type
+	fields   []structField // of a group: the code assigns its constants to these fields, or compares them
 }
 
-// constantsIn returns the constants of named types, by names such as example.com/shop.State. The
-// constants of a package keep the order of its source.
-func constantsIn(packages []*types.Package) map[string][]schema.Constant {
-	byType := map[string][]schema.Constant{}
-	for _, pkg := range packages {
-		var list []*types.Const
-		for _, name := range pkg.Scope().Names() {
-			if c, isConstant := pkg.Scope().Lookup(name).(*types.Const); isConstant {
-				list = append(list, c)
+// member is a constant of a list.
+type member struct {
+	*types.Const
+	list      *constantList
+	hasIota   bool
+	endsGroup bool // no further constant of its group has iota
+	isDerived bool // its expression has another constant of its type
+	uses      constantUse
+}
+
+// constantLists returns the lists of the package-level constants, in the order of the source.
+func (x *inspection) constantLists() []*constantList {
+	f := constantFinder{inspection: x, byType: map[string]*constantList{}, members: map[types.Object]*member{}}
+	for _, file := range x.files {
+		for _, d := range file.Decls {
+			if group, isGroup := d.(*ast.GenDecl); isGroup && group.Tok == token.CONST {
+				f.addGroup(group)
 			}
-		}
-		slices.SortFunc(list, func(a, b *types.Const) int { return int(a.Pos() - b.Pos()) })
-		for _, c := range list {
-			t, isNamed := types.Unalias(c.Type()).(*types.Named)
-			if !isNamed || c.Val().Kind() == constant.Unknown {
-				continue
-			}
-			name := c.Name()
-			if t.Obj().Pkg() != pkg {
-				name = pkg.Name() + "." + name
-			}
-			byType[t.String()] = append(byType[t.String()], schema.Constant{Name: name, Value: constantText(c.Val())})
 		}
 	}
-	return byType
+	for _, file := range x.files {
+		ast.PreorderStack(file, nil, f.visit)
+	}
+	return f.lists
+}
+
+// constantFinder collects the result of constantLists.
+type constantFinder struct {
+	*inspection
+	lists   []*constantList
+	byType  map[string]*constantList
+	members map[types.Object]*member
+}
+
+func (f *constantFinder) addGroup(group *ast.GenDecl) {
+	var values []ast.Expr // a line without values repeats the last ones
+	var last *member
+	withoutType := &constantList{}
+	for _, spec := range group.Specs {
+		spec := spec.(*ast.ValueSpec)
+		if len(spec.Values) > 0 {
+			values = spec.Values
+		}
+		for i, name := range spec.Names {
+			c, isConstant := f.Defs[name].(*types.Const)
+			if !isConstant || name.Name == "_" || c.Val().Kind() == constant.Unknown || i >= len(values) {
+				continue
+			}
+			m := f.newMember(c, values[i])
+			f.place(m, withoutType)
+			if m.hasIota {
+				last = m
+			}
+		}
+	}
+	if last != nil {
+		last.endsGroup = true
+	}
+}
+
+func (f *constantFinder) newMember(c *types.Const, value ast.Expr) *member {
+	m := &member{Const: c}
+	for n := range ast.Preorder(value) {
+		name, _ := n.(*ast.Ident)
+		other, isConstant := f.Uses[name].(*types.Const)
+		m.hasIota = m.hasIota || (isConstant && other == types.Universe.Lookup("iota"))
+		m.isDerived = m.isDerived || (isConstant && types.Identical(other.Type(), c.Type()))
+	}
+	return m
+}
+
+// place adds a constant to the list of its type. Without a named type, only a constant with iota gets a list.
+func (f *constantFinder) place(m *member, withoutType *constantList) {
+	named, isNamed := types.Unalias(m.Type()).(*types.Named)
+	switch {
+	case isNamed:
+		if f.byType[named.String()] == nil {
+			f.byType[named.String()] = &constantList{typeName: named.String()}
+		}
+		m.list = f.byType[named.String()]
+	case m.hasIota:
+		m.list = withoutType
+	default:
+		return
+	}
+	if len(m.list.members) == 0 {
+		f.lists = append(f.lists, m.list)
+	}
+	m.list.members, f.members[m.Const] = append(m.list.members, m), m
+}
+
+// describe returns the constants as a description has them.
+func (l *constantList) describe() (list []schema.Constant) {
+	isEnumeration := l.isEnumeration()
+	for _, m := range l.members {
+		c := schema.Constant{Name: m.Name(), Value: constantText(m.Val())}
+		if named, isNamed := types.Unalias(m.Type()).(*types.Named); isNamed && named.Obj().Pkg() != m.Pkg() {
+			c.Name = m.Pkg().Name() + "." + c.Name
+		}
+		switch {
+		case m.countsOthers(), m.isDerived && !m.hasIota:
+			c.Role = schema.Derived
+		case m.hasIota, isEnumeration:
+			c.Role = schema.Label
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// addToFields gives each field of the list its own copy of its type, which gets the constants.
+func (l *constantList) addToFields(d *schema.Description) {
+	for _, field := range l.fields {
+		for _, described := range field.describedIn(d) {
+			t := d.Types[described.Type]
+			if t.Kind != schema.KindStruct && t.Kind != schema.KindInterface {
+				t.Constants = slices.Concat(t.Constants, l.describe())
+				described.Type = d.Add(t)
+			}
+		}
+	}
 }
 
 // constantText returns a short text that differs for different values.

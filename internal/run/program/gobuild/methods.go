@@ -94,6 +94,7 @@ func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch string,
 			return err
 		}
 	}
+	p.builtImports.CompareAndSwap(nil, &imports)
 	p.addVariablesOfImports(imports, files)
 	if linked == usedTypes {
 		return nil

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"farm/internal/run/program/runtimesrc"
 )
@@ -53,6 +54,9 @@ type Package struct {
 
 	methodsOnce sync.Once
 	methods     []string // see findMethods
+
+	builtImports atomic.Pointer[[]*Source]         // see ownSources
+	onceFaults   atomic.Pointer[map[string]string] // see OnceFault
 
 	mu      sync.Mutex
 	imports map[string]listed // by import path

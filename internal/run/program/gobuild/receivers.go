@@ -22,11 +22,10 @@ func (s *Source) Signatures() map[string]string {
 }
 
 // Removers returns the sorted types whose methods seem to call farm.RemoveNamespace, themselves or through other functions
-// of the user's modules. It compares only names, so it is a guess for a warning.
+// of the user's modules. It compares only names, so it can name too many types.
 func (p *Package) Removers(ctx context.Context) (names []string) {
-	imports, _ := p.ownImports(ctx, hostArch, p.Source) // the build has reported their errors
 	functions := map[string][]*decl{}
-	for _, s := range append(imports, p.Source) {
+	for _, s := range p.ownSources(ctx) {
 		for _, d := range newIndex(s).all {
 			if d.function() != nil {
 				functions[d.names[0]] = append(functions[d.names[0]], d)

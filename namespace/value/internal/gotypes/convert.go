@@ -75,11 +75,7 @@ func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root
 			return nil
 		}
 	}
-	err = m.decodeSelfStored(c, p, to, warn)
-	if err == nil && m == Exact && warn != nil {
-		warnOfSkippedMethods(p, to.Value, warn)
-	}
-	return err
+	return m.decodeSelfStored(c, p, to, warn)
 }
 
 func (m Mode) decode(c codec.Codec, p part, to codec.Root, warn func(string)) error {

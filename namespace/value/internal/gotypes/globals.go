@@ -89,6 +89,10 @@ func (t *programTypes) recordShared(name string, pointer reflect.Value) bool {
 // CheckPointer implements codec.ProgramEngine.
 func (t *programTypes) CheckPointer(variable string, elem *codec.Plan, q unsafe.Pointer) (reason string) {
 	reason = t.globals.describe(elem, q)
+	// Code recognizes an error by its address, so a copy is never as good.
+	if reason == "" && t.shared[q] != "" && reflect.PointerTo(elem.Type).Implements(codec.ErrorType) {
+		reason = t.shared.describe(elem, q)
+	}
 	if reason == "" {
 		t.checkShared(variable, elem, q)
 	}
@@ -102,7 +106,7 @@ func (t *programTypes) checkShared(field string, elem *codec.Plan, q unsafe.Poin
 		return
 	}
 	t.Warn("the field " + field + " shares a *" + elem.Type.String() + " with the package-level variable " + name +
-		". Another process gets a copy, for which == and errors.Is are false: store a name, a code or your own copy")
+		", so another process gets a copy of it")
 }
 
 // describe returns the reason to refuse a pointer to a value of the given type, or "".

@@ -231,10 +231,6 @@ func (t *programTypes) use(p *codec.Plan) string {
 	case p.Pkg != "" && p.Pkg != codec.DeclaredPath:
 		return schema.Imported(p.Pkg, p.Name)
 	case p.Pkg == codec.DeclaredPath && isNew:
-		if p.Kind == codec.Struct {
-			t.checkOnce(p.Type)
-		}
-		warnOfUnaskedMethods([]*codec.Plan{p}, t.Warn)
 		source := t.underlying(p)
 		t.decls = append(t.decls, schema.Decl{Name: t.declaredName(p), Type: source})
 	}

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -277,33 +276,35 @@ func TestWarningOfAPointerIntoATypeThatStoresItself(t *testing.T) {
 }
 
 func TestWarningsOfPrograms(t *testing.T) {
-	type cache struct {
-		Count map[string]int `farm:"-"`
-	}
-	type guarded struct {
-		Once  *sync.Once
-		Index cache
-	}
-	type rebuilt struct {
-		Started *sync.Once
-		Built   *sync.Once `farm:"-"`
-		Index   cache
-	}
 	type site struct{ PerDay map[time.Time]int }
 	in := func(zone *time.Location) site { return site{map[time.Time]int{time.Unix(0, 0).In(zone): 1}} }
 	plan, zone := &token.Position{Line: 1}, time.FixedZone("Shop", 60)
 	registry := map[string][]*token.Position{"pro": {plan}}
 	for name, c := range map[string]struct{ got, want string }{
-		"Once beside a cache": {warningsOf(t, anyField{guarded{}}, nil), "guarded.Once is a sync.Once that farm keeps, but guarded.Index.Count"},
-		"Once of the cache":   {warningsOf(t, rebuilt{}, nil), ""},
-		"shared pointer":      {warningsOf(t, anyField{plan}, registry), "the field V shares a *token.Position with the package-level variable plans.All"},
-		"copied pointer":      {warningsOf(t, anyField{new(*plan)}, registry), ""},
-		"zone of a call":      {warningsOf(t, in(time.FixedZone("Call", 60)), nil), "look-ups will miss"},
-		"zone of a variable":  {warningsOf(t, in(zone), zone), ""},
-		"UTC":                 {warningsOf(t, in(time.UTC), nil), ""},
+		"shared pointer":     {warningsOf(t, anyField{plan}, registry), "the field V shares a *token.Position with the package-level variable plans.All"},
+		"copied pointer":     {warningsOf(t, anyField{new(*plan)}, registry), ""},
+		"zone of a call":     {warningsOf(t, in(time.FixedZone("Call", 60)), nil), "look-ups will miss"},
+		"zone of a variable": {warningsOf(t, in(zone), zone), ""},
+		"UTC":                {warningsOf(t, in(time.UTC), nil), ""},
 	} {
 		if !strings.Contains(c.got, c.want) || (c.want == "") != (c.got == "") {
 			t.Errorf("%s: the warning is %q, want %q", name, c.got, c.want)
+		}
+	}
+}
+
+type planError struct{ plan string }
+
+func (e *planError) Error() string { return e.plan }
+
+func TestErrorOfAPackageLevelVariableIsRefused(t *testing.T) {
+	type account struct{ Last *planError }
+	closed := &planError{"closed"}
+	for stored, isRefused := range map[*planError]bool{closed: true, new(*closed): false} {
+		r, _ := receiverOf(account{stored})
+		r.WatchGlobal("plans.ErrClosed", reflect.ValueOf(closed), true)
+		if _, err := r.Codec.Encode(r.Roots); (err != nil) != isRefused {
+			t.Errorf("the error is %v, want one: %v", err, isRefused)
 		}
 	}
 }

@@ -92,8 +92,17 @@ func (f selfFormat) encode(pointer reflect.Value) (text []byte, err error) {
 		return nil, err
 	}
 	text = base64.StdEncoding.AppendEncode([]byte(f.prefix), b)
-	if err := f.decode(reflect.New(pointer.Type().Elem()), text); err != nil {
+	rt := pointer.Type().Elem()
+	loaded := reflect.New(rt)
+	if err := f.decode(loaded, text); err != nil {
 		return nil, fmt.Errorf("it does not read its own bytes: %w", err)
+	}
+	if codec.IsMessage(rt) || asksForBinary(rt) {
+		return text, nil
+	}
+	if name := lostField(pointer.Elem(), loaded.Elem()); name != "" { // the method may have been written for another purpose
+		return nil, fmt.Errorf("farm cannot copy all its fields, and its MarshalBinary loses the field %s: "+
+			"add that field to the method, or give it the tag `farm:\"-\"` if its value may go", name)
 	}
 	return text, nil
 }

@@ -90,7 +90,7 @@ func passed[T any](t *testing.T, v T) (got T, warnings string) {
 
 func TestArgumentsTravelByTheirFields(t *testing.T) {
 	order := cachedOrder{ID: "a", cents: 1999}
-	if got, warnings := passed(t, order); got != order || strings.Contains(warnings, "cannot copy") {
+	if got, warnings := passed(t, order); got != order || warnings != "" {
 		t.Errorf("the order is %v with the warnings %q, want %v", got, warnings, order)
 	}
 	type mixed struct {
@@ -104,16 +104,15 @@ func TestArgumentsTravelByTheirFields(t *testing.T) {
 	}
 }
 
-func TestWarningOfAMethodWithoutTheTag(t *testing.T) {
-	_, ofArgument := passed(t, cachedOrder{Rule: flatRate(1)})
-	ofVariable := ""
-	if _, err := Exact.EncodeAndWarn(reflect.ValueOf(cachedOrder{}), func(text string) { ofVariable += text }); err != nil {
-		t.Fatal(err)
-	}
-	for way, got := range map[string]string{"argument": ofArgument, "variable": ofVariable, "field": warningsOf(t, anyField{adder{}}, nil)} {
-		if !strings.Contains(got, "keeps only what the method MarshalBinary writes") {
-			t.Errorf("%s: the warning is %q", way, got)
+func TestMethodWithoutTheTagMustKeepEachField(t *testing.T) {
+	for lost, order := range map[string]cachedOrder{"": {ID: "a", Made: time.Now()}, "Rule": {Rule: flatRate(1)}, "cents": {cents: 1999}} {
+		_, err := Exact.EncodeAndWarn(reflect.ValueOf(order), func(text string) { t.Error(text) })
+		if (err == nil) != (lost == "") || (err != nil && !strings.Contains(err.Error(), "loses the field "+lost)) {
+			t.Errorf("%v has the error %v, want the lost field %q", order, err, lost)
 		}
+	}
+	if _, err := Exact.Encode(reflect.ValueOf(cachedOrder{Rule: flatRate(1)})); err == nil {
+		t.Error("an argument loses its rule")
 	}
 }
 

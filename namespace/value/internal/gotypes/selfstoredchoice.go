@@ -20,14 +20,28 @@ func storesItselfUnasked(pl *codec.Plan) bool {
 	return codec.StoresItself(pl) && !codec.IsMessage(pl.Type) && !asksForBinary(pl.Type)
 }
 
-// warnOfUnaskedMethods calls warn, which can be nil, for each struct of the user that stores itself without the tag.
-func warnOfUnaskedMethods(list []*codec.Plan, warn func(string)) {
-	for _, pl := range list {
-		if warn != nil && storesItselfUnasked(pl) && pl.Type.Kind() == reflect.Struct && isUsersPackage(pl.Type.PkgPath()) {
-			warn("farm cannot copy all fields of " + pl.Type.String() + ", so it keeps only what the method MarshalBinary writes: " +
-				"if that is all data, give one field the tag `farm:\"binary\"`, and otherwise add the missing fields to that method")
+// lostField returns the path to a field of the user's struct that has data before MarshalBinary, and none after
+// UnmarshalBinary, or "". Functions, channels and locks are no data.
+func lostField(before, after reflect.Value) string {
+	if before.Kind() != reflect.Struct || !isUsersPackage(definingPackage(before.Type())) {
+		return ""
+	}
+	for f, was := range before.Fields() {
+		is := after.Field(f.Index[0])
+		isCode := was.Kind() == reflect.Func || was.Kind() == reflect.Chan
+		isLock := f.Type.PkgPath() == "sync" || (was.Kind() == reflect.Pointer && f.Type.Elem().PkgPath() == "sync")
+		if isLeftOut(f) || isCode || isLock || !isFilled(was) {
+			continue
+		}
+		if was.Kind() == reflect.Struct && isUsersPackage(definingPackage(f.Type)) {
+			if inner := lostField(was, is); inner != "" {
+				return f.Name + "." + inner
+			}
+		} else if !isFilled(is) {
+			return f.Name
 		}
 	}
+	return ""
 }
 
 // planByFields is Exact.sentPlan in which the chosen ones of those types travel by their fields.
@@ -146,6 +160,11 @@ func isFilled(v reflect.Value) bool {
 	return !v.IsZero()
 }
 
+// lacksText reports whether a type that can store itself has arrived as its fields.
+func (p part) lacksText(pl *codec.Plan) bool {
+	return !slices.ContainsFunc(p.Descs, func(d codec.TypeDesc) bool { return d.Kind == codec.String && d.Name == pl.Name })
+}
+
 // decodeSelfStored is Mode.decode for a variable whose type can contain types that store themselves. The values of
 // each such type can also arrive as fields.
 func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(string)) (err error) {
@@ -164,7 +183,6 @@ func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(s
 	decodeAs := func(pl *codec.Plan) {
 		to.Type = codec.CompiledType{Plan: pl}
 		err = m.decode(c, p, to, warn)
-		warnOfUnaskedMethods(pl.SingleTable().Plans, warn)
 	}
 	if codec.Caught(func() { decodeAs(sent) }) != nil {
 		decodeAs(planByFields(own, p.lacksText))

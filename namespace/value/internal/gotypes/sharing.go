@@ -64,7 +64,6 @@ func encodeDeclared(v reflect.Value, warn func(string)) ([]byte, error) {
 	}
 	var selfStored []reflect.Type
 	for _, pl := range sent {
-		warnOfUnaskedMethods(pl.SingleTable().Plans, warn)
 		for _, inner := range pl.SingleTable().Plans {
 			if codec.StoresItself(inner) {
 				selfStored = append(selfStored, inner.Type)

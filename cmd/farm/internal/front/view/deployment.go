@@ -18,7 +18,7 @@ type DeploymentJSON struct {
 	Earlier    []DeployedVersionJSON `json:"earlier,omitempty" about:"kept versions before it, the newest first; only in deployment show"`
 	Unchanged  bool                  `json:"unchanged,omitempty" about:"whether the deployment had this program and these settings already"`
 	Warnings   []string              `json:"warnings,omitempty" about:"warnings of the check"`
-	Overridden []string              `json:"overridden,omitempty" about:"refusals that --force has overridden"`
+	Overridden []string              `json:"overridden,omitempty" about:"refusals that --accept or --force has overridden"`
 }
 
 // DeployedVersionJSON is one version of a deployment.
