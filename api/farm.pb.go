@@ -6245,6 +6245,7 @@ type Finding struct {
 	Function       string                 `protobuf:"bytes,3,opt,name=function,proto3" json:"function,omitempty"` // the function that it concerns, if any
 	Refuses        bool                   `protobuf:"varint,4,opt,name=refuses,proto3" json:"refuses,omitempty"`
 	UnlessDeclared bool                   `protobuf:"varint,5,opt,name=unless_declared,json=unlessDeclared,proto3" json:"unless_declared,omitempty"` // the refusal does not hold if the namespace of the fold declares what the source lacks
+	RefusesNew     bool                   `protobuf:"varint,27,opt,name=refuses_new,json=refusesNew,proto3" json:"refuses_new,omitempty"`            // in place of refuses: a job that exists already can continue
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -6310,6 +6311,13 @@ func (x *Finding) GetRefuses() bool {
 func (x *Finding) GetUnlessDeclared() bool {
 	if x != nil {
 		return x.UnlessDeclared
+	}
+	return false
+}
+
+func (x *Finding) GetRefusesNew() bool {
+	if x != nil {
+		return x.RefusesNew
 	}
 	return false
 }
@@ -21485,13 +21493,15 @@ const file_farm_proto_rawDesc = "" +
 	"\bFindings\x12,\n" +
 	"\bfindings\x18\x01 \x03(\v2\x10.farm.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
-	"input_type\x18\x02 \x01(\fR\tinputType\"\x96\x01\n" +
+	"input_type\x18\x02 \x01(\fR\tinputType\"\xb7\x01\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1a\n" +
 	"\bfunction\x18\x03 \x01(\tR\bfunction\x12\x18\n" +
 	"\arefuses\x18\x04 \x01(\bR\arefuses\x12'\n" +
-	"\x0funless_declared\x18\x05 \x01(\bR\x0eunlessDeclared\"R\n" +
+	"\x0funless_declared\x18\x05 \x01(\bR\x0eunlessDeclared\x12\x1f\n" +
+	"\vrefuses_new\x18\x1b \x01(\bR\n" +
+	"refusesNew\"R\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +

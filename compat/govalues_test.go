@@ -390,7 +390,10 @@ type holder struct{ v any }
 			if err == nil {
 				info, err = u.Wait(u.ctx, space+"/1")
 			}
-			if err != nil {
+			needsName := strings.Contains(c.shown, ".(particle)") || strings.Contains(c.shown, ".(named)")
+			if engine == "yaegi" && needsName { // its messages lack the names of types in interfaces
+				u.refused(err, "--engine vm")
+			} else if err != nil {
 				u.t.Errorf("%s, %s: %v", engine, c.argument, err)
 			} else if got := string(info.Value); got != `"`+c.want+`"` {
 				u.t.Errorf("%s, %s: got %s, want %s", engine, c.argument, got, c.want)

@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	calls int
+	calls int //farm:cache
 	log   = os.Stderr
 )
 
@@ -45,6 +45,11 @@ func Read(Entry) {
 func Lazy(units.Order) []func() { return nil }
 
 func init() { names[credit] = "credit" }
+
+func Count(units.Order) Entry {
+	rate++
+	return Entry{}
+}
 `,
 	"fold.go": `package main
 
@@ -134,7 +139,8 @@ func TestFoldsOfFolders(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ flags, stdout, stderr string }{
-		{"--fold books:Add", `"008 credit 1011"`, "Book changes the package variable calls."},
+		{"--fold books:Add", `"008 credit 1011"`, ""},
+		{"--fold other:Add --call Count", "", "Count changes the package variable rate,"},
 		{"--fold books:Add --continue", `"008 credit 1022"`, ""},
 		{"--fold books:Add", `"008 credit 1011"`, ""},
 		{"--fold other:Read", "", "map.go:23:5: os.ReadFile is not allowed: a cell has no files and no processes\n"},

@@ -34,7 +34,8 @@ type Map struct {
 	// ErrConflict; see MapRun.Check.
 	ID string
 	// Source is a program, and Call the name of its function to call for each input. If the
-	// function has several parameters, each input is a JSON array of arguments.
+	// function has several parameters, each input is a JSON array of arguments. A new job is refused
+	// if the function changes a package variable that lacks the line //farm:cache.
 	Source string
 	Call   string
 	// Handler, instead of Call, is the name of a handler to call for each input, each time in a task of
@@ -100,8 +101,7 @@ type Map struct {
 	// command they are like Shared, and the fold cannot read them.
 	Files map[string][]byte
 	// Chunk is the number of inputs in each task, at most MaxChunk. 0 adjusts it to the time that
-	// inputs take. It changes no outcome, unless Call changes package variables: farm divides a task
-	// whose inputs cannot succeed together.
+	// inputs take. It changes no outcome: farm divides a task whose inputs cannot succeed together.
 	Chunk int
 	// Concurrency is the number of inputs that can run at the same time, on all workers together. The farm keeps
 	// it with the job, see Client.LimitJob. With 0, a new job has no limit and a continued one keeps its limit;

@@ -14,8 +14,9 @@ import (
 // *Finding and matches ErrInvalid.
 type Finding struct { //nolint:errname // most findings are warnings
 	// Code names the cause. Refusals have compile, not-allowed, limit, conflict, no-function, takes-context or fold-types. With the
-	// first four, the error also wraps the *TaskError that each input would have had. Warnings have fold-json, concrete-error,
-	// hidden-result, omitted-field, package-variables, input-json, unfit-input, no-speculation or unchecked.
+	// first four, the error also wraps the *TaskError that each input would have had. The codes package-variables, hidden-result
+	// and omitted-field refuse only a new job, and the last two only one without a fold. Other warnings have fold-json,
+	// concrete-error, input-json, unfit-input, no-speculation or unchecked.
 	// Later versions can add codes.
 	Code     string
 	Function string // name of the function that it concerns, or empty

@@ -125,9 +125,8 @@ func Any(n int) any { return result{n} }`
 	if r := run("", "map --preview --in a.parquet", 0, "Parquet"); len(r.out) != 40003 {
 		t.Errorf("the Parquet file has %d bytes", len(r.out))
 	}
-	if r := run("1\n", "map --id h --call Hidden f.go", 0, "result has no exported field"); strings.Count(r.err, "\n") != 1 {
-		t.Errorf("more than one message: %s", r.err)
-	}
+	run("1\n", "map --id h --call Hidden f.go", exitUsage, "result has no exported field")
+	run("1\n", "map --id h --call Any f.go", 0, "export their fields")
 	run("", "job results h", 0, "export their fields")
 	if r := run("1\n2\n", "map --call OwnError f.go", 0, "OwnError returns *Fault, which counts as its error"); r.out != "1\n2\n" || strings.Count(r.err, "\n") != 1 {
 		t.Errorf("%.300v, want two numbers and one message", r)

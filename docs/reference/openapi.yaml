@@ -317,7 +317,7 @@ components:
       properties:
         kind: {type: string, description: "invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal; for a read also error or failed"}
         message: {type: string, description: "text for people"}
-        code: {type: string, description: "for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context or fold-types; for a read of a method that is not deployed: no-method"}
+        code: {type: string, description: "for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context, fold-types, package-variables, hidden-result or omitted-field; for a read of a method that is not deployed: no-method"}
     Failure:
       type: object
       required: [task, position, error]

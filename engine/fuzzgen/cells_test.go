@@ -20,7 +20,7 @@ import (
 const (
 	// cellPrograms is the number of programs that TestProgramsAsCells runs.
 	cellPrograms = 100
-	// How many of them an engine may refuse or warn about. The vm refuses to store a value of a local type.
+	// How many of them an engine may refuse. The vm refuses to store a value of a local type.
 	maxExcusedOnVM, maxExcusedOnYaegi = 2, 10
 	// shrinkTimeout ends a smaller program that has lost the end of a loop.
 	shrinkTimeout = 500 * time.Millisecond
@@ -29,20 +29,20 @@ const (
 // outcome is the result of a program that has run as cells.
 type outcome struct {
 	output string
-	excuse string // the name of a refusal, or "warning"
+	excuse string // the name of a refusal
 	err    error  // any other error except a panic
 }
 
 // cellRunner runs programs as cells. It has two live namespaces, whose caches make later programs faster.
 type cellRunner struct {
 	engine         string
-	stdout, stderr output
+	stdout         output
 	current, other *live.Loaded
 }
 
 func newCellRunner(t *testing.T, engine string) *cellRunner {
 	r := &cellRunner{engine: engine}
-	options := live.LoadOptions{Stdout: &r.stdout, Stderr: &r.stderr}
+	options := live.LoadOptions{Stdout: &r.stdout, Stderr: &r.stdout}
 	r.current, r.other = live.New(options), live.New(options)
 	t.Cleanup(func() {
 		r.current.Close()
@@ -72,7 +72,6 @@ func (r *cellRunner) runCells(ctx context.Context, cells []string) error {
 func (r *cellRunner) run(ctx context.Context, p random.Program) (o outcome) {
 	err := r.runCells(ctx, p.Cells())
 	o.output = r.stdout.take()
-	warnings := r.stderr.take()
 	refusal, refused := errors.AsType[*ns.NotAllowedError](err)
 	_, unstorable := errors.AsType[*ns.UnserializableError](err)
 	panicked, isPanic := errors.AsType[*ns.PanicError](err)
@@ -81,8 +80,6 @@ func (r *cellRunner) run(ctx context.Context, p random.Program) (o outcome) {
 		o.excuse = refusal.What
 	case unstorable:
 		o.excuse = "a value in a variable"
-	case warnings != "":
-		o.excuse = "warning"
 	case isPanic:
 		o.output += "0: " + panicked.Value + "\n"
 	default:
@@ -114,7 +111,7 @@ func (o outcome) fault(want string) string {
 	return firstDifference(plain(want), plain(o.output))
 }
 
-// TestProgramsAsCells proves that each engine prints what compiled Go prints, unless it refuses a cell by name or warns.
+// TestProgramsAsCells proves that each engine prints what compiled Go prints, unless it refuses a cell by name.
 func TestProgramsAsCells(t *testing.T) {
 	tier.Nightly(t)
 	programs := random.Programs([]byte("cells"), cellPrograms)

@@ -27,7 +27,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -312,10 +311,6 @@ func cpuTimeError(p *os.ProcessState) error {
 	return nil
 }
 
-// engineWarning matches a line in which farm doubts a result of yaegi. It is no output of the program, whose own checks
-// decide whether the result is right.
-var engineWarning = regexp.MustCompile(`(?m)^\S+: warning: .* may be wrong, because the engine yaegi .*\n`)
-
 // classify returns the class of a program. reported is the outcome that its child process sent,
 // and exitErr the error with which that process ended.
 func classify(path string, printed []byte, reported programResult, timeout, exitErr error) (class, reason string) {
@@ -331,7 +326,6 @@ func classify(path string, printed []byte, reported programResult, timeout, exit
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Wrong, err.Error()
 	}
-	printed = engineWarning.ReplaceAll(printed, nil)
 	if !bytes.Equal(bytes.ReplaceAll(printed, []byte("\r\n"), []byte("\n")), want) {
 		return Wrong, "other output: " + difference(string(want), string(printed))
 	}

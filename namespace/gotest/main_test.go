@@ -31,7 +31,6 @@ func TestJudge(t *testing.T) {
 	}
 	silent := filepath.Join(dir, "b.go")
 	died := errors.New("exit status 2")
-	const warning = "cell:9: warning: the formatted text may be wrong, because the engine yaegi does not show the methods.\n"
 	for _, c := range []struct {
 		name, path, printed string
 		said                programResult
@@ -41,8 +40,6 @@ func TestJudge(t *testing.T) {
 		{"as expected", path, "hello\n", programResult{Class: Passed}, nil, nil, Passed},
 		{"other output", path, "bye\n", programResult{Class: Passed}, nil, nil, Wrong},
 		{"output of a silent program", silent, "BUG\n", programResult{Class: Passed}, nil, nil, Wrong},
-		{"warning", path, warning + "hello\n", programResult{Class: Passed}, nil, nil, Passed},
-		{"warning and other output", path, warning + "bye\n", programResult{Class: Passed}, nil, nil, Wrong},
 		{"silent", silent, "", programResult{Class: Passed}, nil, nil, Passed},
 		{"died", silent, "fatal error", programResult{}, nil, died, Wrong},
 		{"hangs", silent, "", programResult{}, errors.New("deadline"), died, Wrong},

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -125,13 +124,13 @@ func TestGeneratedEditsOfCells(t *testing.T) {
 			}
 		}
 		t.Logf("%d of %d values are kept", kept, all)
-		if kept < all/10 {
+		if kept == 0 || (engine == ns.EngineVM && kept < all/10) { // yaegi refuses most values in interfaces
 			t.Error("too many edits are refused")
 		}
 	})
 }
 
-// editInCells reports whether an edit keeps the value without a refusal or a warning.
+// editInCells reports whether an edit keeps the value without a refusal.
 func editInCells(t *testing.T, engine string, seed uint64) bool {
 	old, now := generateEdit(seed, false)
 	for line := range strings.Lines(old.types) {
@@ -139,14 +138,15 @@ func editInCells(t *testing.T, engine string, seed uint64) bool {
 			return false // a cell cannot rename a type: the old one stays
 		}
 	}
-	var stderr bytes.Buffer
-	l := newOn(t, engine, LoadOptions{Stderr: &stderr})
+	l := newOn(t, engine, LoadOptions{})
 	defer l.Close()
-	mustRun(t, l, old.types+"var x Root\n{\nvar want Root\n"+old.statements+"x = want\n}")
-	_, err := run(t, l, now.types)
+	_, err := run(t, l, old.types+"var x Root\n{\nvar want Root\n"+old.statements+"x = want\n}")
+	if err == nil {
+		_, err = run(t, l, now.types)
+	}
 	_, isOfCell := errors.AsType[*ns.CompileError](err)
 	isRefusal := unkept(err) || (isOfCell && strings.Contains(err.Error(), "does not fit"))
-	if isRefusal || strings.Contains(stderr.String(), "cannot convert") {
+	if isRefusal || strings.Contains(fmt.Sprint(err), "cannot convert") {
 		return false
 	}
 	check := now.leaves + " && " + now.shares
@@ -157,32 +157,33 @@ func editInCells(t *testing.T, engine string, seed uint64) bool {
 	if err == nil {
 		r, err = run(t, l, check)
 	}
+	if lacksName(err) {
+		return false
+	}
 	if string(r.JSON) != "true" {
 		t.Errorf("wrong value (%v) for seed %d:\n%s%sbecomes\n%s", err, seed, old.types, old.statements, now.types)
 	}
 	return true
 }
 
-func TestYaegiWarnsOfValuesWithAnOldForm(t *testing.T) {
+func TestYaegiRefusesToLeaveValuesWithAnOldForm(t *testing.T) {
 	const paid = "type Paid struct{ cents int }\n"
-	for edit, warns := range map[string]bool{
+	for edit, refused := range map[string]bool{
 		"type Paid struct{ cents, fee int }":                    true,
 		"type Paid struct{ cents int `json:\"c\"` }":            true,
 		"type Paid struct{ cents, fee int }\nevents := []any{}": false,
 		"type Plan struct{ Days, Price int }":                   false,
 		paid:                                                    false,
 	} {
-		var stderr bytes.Buffer
-		l := newOn(t, ns.EngineYaegi, LoadOptions{Stderr: &stderr})
+		l := newOn(t, ns.EngineYaegi, LoadOptions{})
 		t.Cleanup(l.Close)
 		mustRun(t, l, paid+"type Plan struct{ Days int }\nevents, last, plans := []any{&Paid{7}}, Paid{}, map[Plan]any{{1}: 2}")
-		mustRun(t, l, edit)
-		if got := stderr.String(); (got != "") != warns || strings.Contains(got, "interfaces of events, so") != warns {
-			t.Errorf("%s: the cell prints %q", edit, got)
+		_, err := run(t, l, edit)
+		if (err != nil) != refused || strings.Contains(fmt.Sprint(err), "interfaces of events:") != refused {
+			t.Errorf("%s: got %v", edit, err)
 		}
-		if warns { // the advice works
-			mustRun(t, l, paid+"last = Paid{}")
-			wantJSON(t, reloaded(t, l), "events[0].(*Paid).cents", "7")
+		if refused {
+			mustRun(t, l, edit+"\nevents := []any{}") // the advice works
 		}
 	}
 }

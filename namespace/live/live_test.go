@@ -63,6 +63,12 @@ func unkept(err error) bool {
 	return ok
 }
 
+// lacksName reports whether yaegi has refused a cell because a variable does not store the name of a type.
+func lacksName(err error) bool {
+	e, ok := errors.AsType[*ns.NotAllowedError](err)
+	return ok && (strings.Contains(e.Why, "only the same form") || strings.Contains(e.Why, "without its name"))
+}
+
 // TestWarmEqualsRestored runs every case twice: in one live namespace, and restored in
 // another process before each cell. After each cell, the results, errors and items must be
 // equal, and the result must be the same as in Go.
@@ -104,7 +110,7 @@ func warmEqualsRestored(t *testing.T, engine string, o *processPool) {
 					sameItems(t, warm.Items(), before)
 				}
 				answer(t, engine, cs, i, w, werr)
-				if unkept(werr) {
+				if unkept(werr) || lacksName(werr) {
 					t.Logf("cell %d ends the case: %v", i, werr)
 					return
 				}
@@ -139,7 +145,7 @@ func answer(t *testing.T, engine string, cs cases.Case, i int, r ns.RunResult, e
 	if strings.ContainsAny(string(r.JSON), "[{.") && string(r.JSON)[0] != '"' || strings.HasPrefix(cs.Wants(engine, i), "[") && r.Type != "string" {
 		got = cs.Wants(engine, i) // fmt formats composite values differently; the engine's own test compares them
 	}
-	if unkept(err) && !mustKeep(cs) {
+	if (unkept(err) && !mustKeep(cs)) || lacksName(err) {
 		return
 	}
 	if wrong := compare(cs.Wants(engine, i), got, err); (wrong != nil) != (cases.Wrong(engine, cs.Name, i) != "") {

@@ -134,7 +134,7 @@ func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error)
 	if err := t.loadVars(u); err != nil {
 		return err
 	}
-	if err := t.warnOfOldForms(u); err != nil {
+	if err := t.checkOldForms(u); err != nil {
 		return err
 	}
 	t.live.opt.Storing.Gauge.BeforeRunning()

@@ -159,7 +159,7 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 	}
 	err = h.refusalOr(err)
 	if err == nil {
-		h.doubtAfterRun()
+		err = h.doubtAfterRun()
 	}
 	return runStatus{err: err, broken: err != nil, spent: err != nil && (unfinished || h.goroutinesLeft() > 0)}
 }

@@ -2,27 +2,25 @@ package live
 
 import (
 	"cmp"
-	"fmt"
 	"go/types"
 	"iter"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+
+	ns "farm/namespace"
 )
 
 // A value without a tag can have each type of its form. Released workers store such values, and most cells that use them
-// are right, so the host cannot refuse them. This file warns where a result depends on such a value.
-
-// maxDoubts limits the warnings of a run.
-const maxDoubts = 10
+// are right. This file refuses the cell only when a result depends on the type of such a value.
 
 // doubtFunctions returns the functions that lowered code calls with an operand and its place.
 func (h *interpreterHost) doubtFunctions() map[string]any {
 	return map[string]any{
 		"DoubtAssertion": h.doubtAssertion,
 		"DoubtKey":       h.doubtKey,
-		"DoubtTypeName":  func(v any, at string) { h.warn(at, "%T", h.suspect(v, anyUse)) },
+		"DoubtTypeName":  func(v any, at string) { h.refuseUnknown(at, "%T", h.suspect(v, anyUse)) },
 		"DoubtPrinted":   func(v any, at string, format ...string) { h.doubtOperand(v, at, strings.Join(format, ""), 0) },
 		"DoubtOperand":   h.doubtOperand,
 		"DoubtList":      h.doubtList,
@@ -34,36 +32,36 @@ func (h *interpreterHost) doubtFunctions() map[string]any {
 
 		"DoubtMethods":        h.doubtMethods,
 		"DoubtPrintedWrapper": h.doubtPrintedWrapper,
-		"WarnOfHidden":        h.warnOfHidden,
-		"WarnOfLimit":         h.warnOnce,
+		"RefuseHidden":        h.refuseHidden,
+		"RefuseResult":        h.refuseResult,
 	}
 }
 
-// warn reports once for a place that a result depends on whether a value has the named type. It does nothing for "".
-func (h *interpreterHost) warn(at, result, name string) {
+// refuseUnknown refuses a result that depends on whether a value has the named type. It does nothing for "".
+func (h *interpreterHost) refuseUnknown(at, result, name string) {
 	if name != "" {
-		h.warnOnce(at, result, "does not know whether a value has the type "+name+" or only the same form")
+		h.refuseResult(at, result, whyUnknown(name))
 	}
 }
 
-// warnOnce prints a warning, unless the place has one. why continues the words "the engine yaegi".
-func (h *interpreterHost) warnOnce(at, result, why string) {
-	isNew := false
-	h.withTags(func(t *tagTable) {
-		isNew = !t.doubted[at] && len(t.doubted) < maxDoubts
-		if isNew {
-			t.doubted[at] = true
-		}
-	})
-	if !isNew {
-		return
-	}
-	place := "cell"
+func whyUnknown(name string) string {
+	return "does not know whether a value has the type " + name + " or only the same form"
+}
+
+// refuseResult records a refusal and panics, so that no code gets the result.
+func (h *interpreterHost) refuseResult(at, result, why string) {
+	h.keepFirstRefusal(h.doubtRefusal(at, result, why))
+	panic(result)
+}
+
+// doubtRefusal returns the refusal of a result that can be wrong. why continues the words "the engine yaegi".
+func (h *interpreterHost) doubtRefusal(at, result, why string) *ns.NotAllowedError {
+	pos := unknownPosition
 	if names := h.tracer.trace([]string{at}); len(names) > 0 {
-		place = names[0]
+		pos = strings.TrimPrefix(names[0], "cell:") + ":1"
 	}
-	fmt.Fprintf(h.stderr, "%s: warning: %s may be wrong, because the engine yaegi %s. Use a namespace with --engine vm.\n",
-		place, result, strings.ReplaceAll(why, "main.", ""))
+	why = "the engine yaegi " + strings.ReplaceAll(why, "main.", "") + ": use a namespace with --engine vm"
+	return &ns.NotAllowedError{What: result, Why: why, Pos: pos}
 }
 
 // isBare reports whether v is a value without a tag, a box or a wrapper.
@@ -80,15 +78,14 @@ func (h *interpreterHost) doubtAssertion(v any, at string, cases ...string) {
 		name, form := pair[0], pair[1]
 		switch {
 		case name == "":
-			h.warn(at, result, h.suspect(v, use(form)))
+			h.refuseUnknown(at, result, h.suspect(v, use(form)))
 		case !strings.Contains(name, "main."):
 			if h.hasNamedForm(v, name) {
-				h.warn(at, result, h.suspect(v, anyUse))
+				h.refuseUnknown(at, result, h.suspect(v, anyUse))
 				return
 			}
 		case h.mayLackTag(name, v) && h.mayHaveForm(v, name, form):
-			h.warn(at, result, name)
-			return
+			h.refuseUnknown(at, result, name)
 		}
 	}
 }
@@ -123,7 +120,7 @@ func (h *interpreterHost) sameParts(x, y any, at string) bool {
 // doubtEqual examines the operands of a comparison. A lost name matters if nothing else tells them apart.
 func (h *interpreterHost) doubtEqual(a, b reflect.Value, at string) {
 	if name, mayEqual := h.decidingName(a, b); mayEqual {
-		h.warn(at, "the comparison", name)
+		h.refuseUnknown(at, "the comparison", name)
 	}
 }
 
@@ -177,7 +174,7 @@ func (h *interpreterHost) decidingNameInBoxes(x, y any) (name string, mayEqual b
 // doubtKey examines a key of a map and the empty interfaces inside it. name is the type of the key, or "" if the code
 // does not show it.
 func (h *interpreterHost) doubtKey(v any, at, name string) {
-	if v == nil || h.isSettled(at) || !reflect.ValueOf(untagged(v)).Comparable() {
+	if v == nil || h.isSettled() || !reflect.ValueOf(untagged(v)).Comparable() {
 		return
 	}
 	const result = "the use of a map key"
@@ -186,12 +183,12 @@ func (h *interpreterHost) doubtKey(v any, at, name string) {
 		return yes
 	}
 	if lost := h.suspect(v, keyUse); lost != "" && (isStored(v) || h.meetsTwin(v, name)) {
-		h.warn(at, result, lost)
+		h.refuseUnknown(at, result, lost)
 	}
 	for _, part := range comparedParts(reflect.ValueOf(untagged(v))) {
 		lost := h.suspect(untagged(part), anyUse)
 		if lost != "" && (isStored(untagged(part)) || h.meetsTwin(part, "")) {
-			h.warn(at, result, lost)
+			h.refuseUnknown(at, result, lost)
 		}
 	}
 }
@@ -254,7 +251,7 @@ func (h *interpreterHost) doubtOperand(v any, at, format string, i int) {
 		}
 		switch {
 		case verb.char == "T":
-			h.warn(at, "%T", h.suspect(v, anyUse))
+			h.refuseUnknown(at, "%T", h.suspect(v, anyUse))
 		case verb.char == "p":
 		case verb.char == "v" && strings.Contains(verb.flags, "#"):
 			h.doubtParts(v, at, result, goSyntaxUse)
@@ -273,7 +270,7 @@ func (h *interpreterHost) doubtEncoded(v any, at string) {
 	const result = "the JSON"
 	h.doubtParts(v, at, result, encodeUse)
 	if l, ok := labelOf(v); ok && !callsSameMethod(v, h.typeNamed(l.name), "MarshalJSON", "MarshalText") {
-		h.warnOfHidden(at, result, l.name)
+		h.refuseHidden(at, result, l.name)
 	}
 }
 
@@ -281,21 +278,21 @@ func (h *interpreterHost) doubtEncoded(v any, at string) {
 func (h *interpreterHost) doubtTarget(v any, at string) {
 	h.doubtBoxes(v, at, "the decoded JSON", decodeUse)
 	h.untagPointers(untagged(v))
-	if h.isSettled(at) {
+	if h.isSettled() {
 		return
 	}
 	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
 		if slot.CanSet() && slot.Elem().Kind() == reflect.Pointer {
-			h.warn(at, "the decoded JSON", h.suspect(slot.Interface(), decodeUse))
+			h.refuseUnknown(at, "the decoded JSON", h.suspect(slot.Interface(), decodeUse))
 		}
 	}}
 	s.search(reflect.ValueOf(&v).Elem(), false)
 }
 
-// isSettled reports whether a place needs no examination: it has its warning, or no value lacks its tag.
-func (h *interpreterHost) isSettled(at string) (yes bool) {
+// isSettled reports whether no value lacks its tag.
+func (h *interpreterHost) isSettled() (yes bool) {
 	h.withTags(func(t *tagTable) {
-		yes = t.doubted[at] || len(t.existing.forms)+len(t.omitted)+len(t.removed) == 0
+		yes = len(t.existing.forms)+len(t.omitted)+len(t.removed) == 0
 	})
 	return yes
 }
@@ -308,10 +305,10 @@ func (h *interpreterHost) doubtParts(v any, at, result string, u use) {
 
 // doubtBare is doubtParts for the values without tags.
 func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
-	if h.isSettled(at) {
+	if h.isSettled() {
 		return
 	}
-	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) { h.warn(at, result, h.suspect(slot.Interface(), u)) }}
+	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) { h.refuseUnknown(at, result, h.suspect(slot.Interface(), u)) }}
 	s.search(reflect.ValueOf(&v).Elem(), false)
 }
 

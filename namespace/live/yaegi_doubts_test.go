@@ -1,7 +1,6 @@
 package live
 
 import (
-	"bytes"
 	"errors"
 	"strings"
 	"testing"
@@ -9,7 +8,7 @@ import (
 	ns "farm/namespace"
 )
 
-func TestLostTypeNamesAreReported(t *testing.T) {
+func TestLostTypeNamesAreRefused(t *testing.T) {
 	const setup = `import ("encoding/json"; "fmt"; "io"; "text/template"; "time")
 type C int
 type K string
@@ -38,8 +37,7 @@ func fill(text string, data any) { _ = template.Must(template.New("").Parse(text
 	first := newOn(t, "yaegi", LoadOptions{})
 	defer first.Close()
 	mustRun(t, first, setup)
-	var stderr bytes.Buffer
-	l := New(LoadOptions{Stderr: &stderr})
+	l := New(LoadOptions{})
 	defer l.Close()
 	if err := l.Restore(first.Items()); err != nil {
 		t.Fatal(err)
@@ -82,9 +80,9 @@ func fill(text string, data any) { _ = template.Must(template.New("").Parse(text
 		{"{\n_ = json.Unmarshal\n_ = any(func(C) {}).(func(int))\n}", "cell:3", "func(C)"},
 		{"{\n_ = json.Unmarshal\n_ = any(make(chan C)).(chan int)\n}", "cell:3", "chan C"},
 		{"{\n_ = json.Unmarshal\n_ = any(struct{ A C }{}).(struct{ A int })\n}", "cell:3", "struct { A C }"},
-		{"var delay any = Delay(1)", "cell", "Delay"},
-		{"var local any\n{\ntype L uint8\nlocal = L(1)\n}", "cell", "L"},
-		{"var byKey any = map[C]uint{}", "cell", "map[C]uint"},
+		{"var delay any = Delay(1)", "cell:1", "Delay"},
+		{"var local any\n{\ntype L uint8\nlocal = L(1)\n}", "cell:1", "L"},
+		{"var byKey any = map[C]uint{}", "cell:1", "map[C]uint"},
 		{"fmt.Sprint([]Delay{1})", "cell:1", "[]Delay"},
 		{"{\ntype L struct{ A K }\n_ = fmt.Sprint(any(L{}))\n}", "cell:3", "L"},
 		{"{\ntype L struct{ a, B int }\n_, _ = json.Marshal(any(L{}))\n}", "cell:3", "L"},
@@ -125,17 +123,23 @@ func fill(text string, data any) { _ = template.Must(template.New("").Parse(text
 		{src: `fmt.Sprintf("%T %T", half, k)`},
 		{src: "_, _ = json.Marshal([]any{x, k})"},
 	} {
-		stderr.Reset()
-		mustRun(t, l, c.src)
-		got := stderr.String()
-		warns := strings.HasPrefix(got, c.place+": warning: ") && strings.Contains(got, "the type "+c.typ+" ") && strings.Count(got, "--engine vm") == 1
-		if (c.place == "" && got != "") || (c.place != "" && !warns) {
-			t.Errorf("%s: got %q, want the place %q and the type %q", c.src, got, c.place, c.typ)
+		_, err := run(t, l, c.src)
+		if (c.place == "" && err != nil) || (c.place != "" && !refusesType(err, c.place, c.typ)) {
+			t.Errorf("%s: got %v, want the place %q and the type %q", c.src, err, c.place, c.typ)
 		}
 	}
 }
 
-func TestMissedMethodsAreReported(t *testing.T) {
+// refusesType reports whether an error is a refusal at a place such as "cell:1" that names a type and the way on.
+func refusesType(err error, place, typ string) bool {
+	refusal, ok := errors.AsType[*ns.NotAllowedError](err)
+	if !ok || refusal.Pos != strings.TrimPrefix(place, "cell:")+":1" {
+		return false
+	}
+	return strings.Contains(refusal.Why, "the type "+typ+" ") && strings.Contains(refusal.Why, "--engine vm")
+}
+
+func TestMissedMethodsAreRefused(t *testing.T) {
 	const setup = `import ("bytes"; "encoding/json"; "fmt"; "io"; "math/rand"; "time")
 type W struct{}
 func (W) Write([]byte) (int, error) { return 1, nil }
@@ -162,8 +166,7 @@ var stored, row = io.Writer(&Buffer{}), any(Row{1})`
 	first := newOn(t, "yaegi", LoadOptions{})
 	defer first.Close()
 	mustRun(t, first, setup)
-	var stderr bytes.Buffer
-	l := New(LoadOptions{Stderr: &stderr})
+	l := New(LoadOptions{})
 	defer l.Close()
 	if err := l.Restore(first.Items()); err != nil {
 		t.Fatal(err)
@@ -192,17 +195,14 @@ var stored, row = io.Writer(&Buffer{}), any(Row{1})`
 		`fmt.Sprintf("%d %x", Row{1}, []Level{1})`:      "",
 		`fmt.Sscan("1", new(Level))`:                    "",
 	} {
-		stderr.Reset()
-		mustRun(t, l, "func() { "+source+" }()")
-		got := stderr.String()
-		warns := strings.HasPrefix(got, "cell:1: warning: ") && strings.Contains(got, "the type "+typ+" ")
-		if (typ == "" && got != "") || (typ != "" && !warns) {
-			t.Errorf("%s: got %q, want the type %q", source, got, typ)
+		_, err := run(t, l, "func() { "+source+" }()")
+		if (typ == "" && err != nil) || (typ != "" && !refusesType(err, "cell:1", typ)) {
+			t.Errorf("%s: got %v, want the type %q", source, err, typ)
 		}
 	}
 }
 
-func TestKeysBeyondTheLimitAreReported(t *testing.T) {
+func TestKeysBeyondTheLimitAreRefused(t *testing.T) {
 	h := newInterpreterHost(LoadOptions{})
 	h.table.beginRun()
 	for key := range maxRecordedKeys {
@@ -242,17 +242,25 @@ func nested(n int) string {
 }
 
 func TestLaterTypeRaisesDoubtInEarlierFunction(t *testing.T) {
-	var stderr bytes.Buffer
-	l := newOn(t, "yaegi", LoadOptions{Stderr: &stderr})
+	l := newOn(t, "yaegi", LoadOptions{})
 	defer l.Close()
 	mustRun(t, l, "func number(v any) int { return v.(int) }\nvar x any = 5")
 	mustRun(t, l, "number(x)")
 	mustRun(t, l, "type C int\nx = C(5)")
-	if stderr.Len() > 0 {
-		t.Fatalf("got %q, want no warning", &stderr)
+	if _, err := run(t, l, "number(x)"); !refusesType(err, "number:1", "C") {
+		t.Errorf("got %v, want a refusal", err)
 	}
-	mustRun(t, l, "number(x)")
-	if !strings.HasPrefix(stderr.String(), "number:1: warning: ") {
-		t.Errorf("got %q, want a warning", &stderr)
+}
+
+func TestDoubtfulCellChangesNothing(t *testing.T) {
+	l := newOn(t, "yaegi", LoadOptions{})
+	defer l.Close()
+	mustRun(t, l, "type C int\nvar x any = C(5)\nvar runs int")
+	const cell = "runs++\nfunc() { defer func() { recover() }(); _ = x.(int) }()"
+	if _, err := run(t, l, cell); !refusesType(err, "cell:2", "C") {
+		t.Errorf("got %v, want a refusal", err)
 	}
+	wantJSON(t, l, "runs", "0")
+	mustRun(t, l, "func (C) named() {}\nx = C(5)") // the manual's way to keep the name
+	wantJSON(t, reloaded(t, l), "_, ok := x.(int)\nok", "false")
 }

@@ -10,11 +10,11 @@ import (
 	"slices"
 )
 
-// This file warns of results that can be wrong although the type of a value is known, or is known only to the current run.
+// This file refuses results that can be wrong although the type of a value is known, or is known only to the current run.
 
-// warnOfHidden reports once for a place that compiled code may see other methods or fields than the named type has.
-func (h *interpreterHost) warnOfHidden(at, result, name string) {
-	h.warnOnce(at, result, "does not show the methods and fields of the type "+name+" as Go does")
+// refuseHidden refuses a result for which compiled code may see other methods or fields than the named type has.
+func (h *interpreterHost) refuseHidden(at, result, name string) {
+	h.refuseResult(at, result, "does not show the methods and fields of the type "+name+" as Go does")
 }
 
 // eachBox calls visit for the boxes in a value.
@@ -58,7 +58,7 @@ func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
 		missesMethod := u == encodeUse && missesIsZero(t)
 		callsMethod := !isJSON && printsUnexported(t, reflect.ValueOf(b.value), false, 0)
 		if borrows || missesMethod || callsMethod || (isLocal && u.depends(t)) {
-			h.warnOfHidden(at, result, h.nameOf(b))
+			h.refuseHidden(at, result, h.nameOf(b))
 		}
 	})
 }
@@ -76,7 +76,7 @@ func (h *interpreterHost) doubtTemplate(v any, at string) {
 		t := h.anyTypeOf(b)
 		unexported := func(s *types.Struct, i int) bool { return !s.Field(i).Exported() && !s.Field(i).Embedded() }
 		if t != nil && (someType(t, unexported, isMissed) || printUse.borrows(t, reflect.TypeOf(b.value), 0)) {
-			h.warnOfHidden(at, result, h.nameOf(b))
+			h.refuseHidden(at, result, h.nameOf(b))
 		}
 	})
 }
@@ -143,8 +143,8 @@ func (h *interpreterHost) withoutBorrowedText(b box) (_ any, ok bool) {
 	return nil, false
 }
 
-// doubtAfterRun warns of the uses that the host could not examine while the code ran.
-func (h *interpreterHost) doubtAfterRun() {
+// doubtAfterRun returns the refusal of a use that the host could not examine while the code ran, or nil.
+func (h *interpreterHost) doubtAfterRun() error {
 	var places []string
 	var entered map[reflect.Type]map[string]bool
 	var forms []reflect.Type
@@ -155,15 +155,21 @@ func (h *interpreterHost) doubtAfterRun() {
 	forms = slices.AppendSeq(forms, maps.Keys(entered))
 	for _, at := range places {
 		for _, rt := range forms {
-			if rt.Comparable() {
-				h.warn(at, "the use of a map key", h.suspect(reflect.Zero(rt).Interface(), anyUse))
+			if !rt.Comparable() {
+				continue
+			}
+			if name := h.suspect(reflect.Zero(rt).Interface(), anyUse); name != "" {
+				return h.doubtRefusal(at, "the use of a map key", whyUnknown(name))
 			}
 		}
 	}
 	maps.DeleteFunc(entered, func(rt reflect.Type, names map[string]bool) bool {
 		return len(typesOfForm(h.declared.Load().Scope(), rt, 0)) > 0 || h.keepAllNames(names)
 	})
-	h.doubtStored(entered)
+	if lost := h.storedWithoutName(entered); len(lost) > 0 {
+		return h.doubtRefusal("", "this value in an interface of a variable", "would store the type "+slices.Min(lost)+" without its name")
+	}
+	return nil
 }
 
 // keepAllNames reports whether variables store the names of all these types.
@@ -176,20 +182,17 @@ func (h *interpreterHost) keepAllNames(names map[string]bool) bool {
 	return true
 }
 
-// doubtStored warns if a variable has a value of one of the forms in an empty interface. A later cell cannot know that
-// the form stands for one of the names.
-func (h *interpreterHost) doubtStored(forms map[reflect.Type]map[string]bool) {
+// storedWithoutName returns those of the names whose values a variable has in an empty interface. A later cell cannot know
+// that their forms stand for these names.
+func (h *interpreterHost) storedWithoutName(forms map[reflect.Type]map[string]bool) (lost []string) {
 	if len(forms) == 0 {
-		return
-	}
-	warn := func(name string) {
-		h.warnOnce("", "a later use of a variable", "stores a value of the type "+name+" without that name")
+		return nil
 	}
 	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
 		b, _ := openBox(slot.Interface())
 		for name := range forms[reflect.TypeOf(b.value)] {
 			if h.nameOf(b) == name || (isBare(slot.Interface()) && h.mayLackTag(name, b.value)) {
-				warn(name)
+				lost = append(lost, name)
 			}
 		}
 	}}
@@ -197,11 +200,10 @@ func (h *interpreterHost) doubtStored(forms map[reflect.Type]map[string]bool) {
 		s.search(v, false)
 	}
 	if s.count <= maxSearchedValues {
-		return
+		return lost
 	}
 	for _, names := range forms { // the search has missed values
-		for name := range names {
-			warn(name)
-		}
+		lost = slices.AppendSeq(lost, maps.Keys(names))
 	}
+	return lost
 }

@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 
 	ns "farm/namespace"
 )
 
-// Yaegi renames unexported fields. On each way to package fmt, the text is that of the vm, or farm refuses or warns.
+// Yaegi renames unexported fields. On each way to package fmt, the text is that of the vm, or farm refuses.
 func TestRenamedFieldsNeverAppearSilently(t *testing.T) {
 	ways := []string{
 		`fmt.Sprintf("%+v", v)`,
@@ -34,7 +33,7 @@ func TestRenamedFieldsNeverAppearSilently(t *testing.T) {
 		`type P struct{ x int }; type Grid map[P]int; v := Grid{{1}: 2}`,
 	} {
 		for way, outcome := range formatOnYaegi(t, setup, ways...) {
-			if outcome != "right" && outcome != "refused" && outcome != "warned" {
+			if outcome != "right" && outcome != "refused" {
 				t.Errorf("%s; %s: %s", setup, way, outcome)
 			}
 		}
@@ -76,11 +75,10 @@ v := map[Level]int{1: 2}`
 	}
 }
 
-// formatOnYaegi compares the results of cells with those of the vm. It returns "right", "refused", "warned" or the
+// formatOnYaegi compares the results of cells with those of the vm. It returns "right", "refused" or the
 // difference for each cell.
 func formatOnYaegi(t *testing.T, setup string, cells ...string) map[string]string {
-	var stderr bytes.Buffer
-	vm, yaegi := newOn(t, ns.EngineVM, LoadOptions{}), newOn(t, ns.EngineYaegi, LoadOptions{Stderr: &stderr})
+	vm, yaegi := newOn(t, ns.EngineVM, LoadOptions{}), newOn(t, ns.EngineYaegi, LoadOptions{})
 	defer vm.Close()
 	defer yaegi.Close()
 	setup = `import ("encoding/json"; "fmt"; "time"); ` + setup
@@ -88,14 +86,11 @@ func formatOnYaegi(t *testing.T, setup string, cells ...string) map[string]strin
 	mustRun(t, yaegi, setup)
 	outcomes := map[string]string{}
 	for _, cell := range cells {
-		stderr.Reset()
 		want := mustRun(t, vm, cell)
 		got, err := run(t, yaegi, cell)
 		switch refusal, refused := errors.AsType[*ns.NotAllowedError](err); {
 		case refused && !refusal.Internal:
 			outcomes[cell] = "refused"
-		case strings.Contains(stderr.String(), "may be wrong"):
-			outcomes[cell] = "warned"
 		case err == nil && bytes.Equal(got.JSON, want.JSON):
 			outcomes[cell] = "right"
 		default:

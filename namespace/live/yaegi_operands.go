@@ -20,7 +20,7 @@ func (h *interpreterHost) printed(v any, find methodFinder) any {
 		if t == nil && b.tag != nil && b.tag.hasText {
 			h.refuse("formatting a value of type "+b.tag.name+" in an interface", "the engine yaegi hides its methods: declare the type at top level")
 		}
-		// doubtBoxes warns of the other unknown types, but runs only if the code declares a type.
+		// doubtBoxes refuses the other unknown types, but runs only if the code declares a type.
 		isUnnamed := t == nil && !strings.Contains(h.nameOf(b), "main.")
 		if isUnnamed && hasRenamedField(h.anyTypeOf(b)) {
 			t = h.anyTypeOf(b)

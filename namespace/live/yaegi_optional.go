@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// This file warns where compiled code misses an optional method of a value, or calls a method that Go would not call.
+// This file refuses results for which compiled code misses an optional method of a value, or calls a method that Go would not call.
 
 // doubtMethods examines an operand in which a compiled function looks for the given methods.
 func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
@@ -20,7 +20,7 @@ func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
 	for _, name := range methods {
 		mayHave := t == nil || hasMethod(t, name) // a local type can embed the method
 		if mayHave && !reflect.ValueOf(v).MethodByName(name).IsValid() {
-			h.warnOnce(at, "the result of the call", "hides the optional method "+name+" of the type "+l.name+" from compiled code")
+			h.refuseResult(at, "the result of the call", "hides the optional method "+name+" of the type "+l.name+" from compiled code")
 		}
 	}
 }
@@ -39,7 +39,7 @@ func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
 		methods = []string{"Format"}
 	}
 	if !callsSameMethod(v, h.typeNamed(l.name), methods...) {
-		h.warnOfHidden(at, "the formatted text", l.name)
+		h.refuseHidden(at, "the formatted text", l.name)
 	}
 }
 
@@ -70,7 +70,7 @@ func (h *interpreterHost) doubtVerb(v any, at, char string) {
 		return
 	}
 	if zero := reflect.Zero(reflect.TypeOf(b.value)); strings.HasPrefix(fmt.Sprintf("%"+char, zero), "%!") {
-		h.warnOfHidden(at, "the note about a wrong verb", h.nameOf(b))
+		h.refuseHidden(at, "the note about a wrong verb", h.nameOf(b))
 	}
 }
 

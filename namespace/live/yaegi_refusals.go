@@ -21,9 +21,12 @@ const (
 	whySkipped   = "the engine yaegi would skip the remaining deferred calls"
 )
 
+// unknownPosition is the position of a refusal that concerns the whole cell.
+const unknownPosition = "1:1"
+
 // recordRefusal records the first refusal of a run.
 func (h *interpreterHost) recordRefusal(what, why string) {
-	h.keepFirstRefusal(&ns.NotAllowedError{What: what, Why: why, Pos: "1:1"})
+	h.keepFirstRefusal(&ns.NotAllowedError{What: what, Why: why, Pos: unknownPosition})
 }
 
 func (h *interpreterHost) keepFirstRefusal(refusal *ns.NotAllowedError) {
@@ -40,14 +43,14 @@ func (h *interpreterHost) refuse(what, why string) {
 	panic(what)
 }
 
-// refusalOr returns the refusal of the run, or err if there is none. A panic gives the refusal its position.
+// refusalOr returns the refusal of the run, or err if there is none. A panic gives the refusal a position that it lacks.
 func (h *interpreterHost) refusalOr(err error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.refused == nil {
 		return err
 	}
-	if e, ok := errors.AsType[*ns.PanicError](err); ok {
+	if e, ok := errors.AsType[*ns.PanicError](err); ok && h.refused.Pos == unknownPosition {
 		for _, at := range e.Stack {
 			if line, inCell := strings.CutPrefix(at, "cell:"); inCell {
 				h.refused.Pos = line + ":1"

@@ -15,12 +15,10 @@ import (
 
 // On yaegi, an empty interface stores most values with the form of their type, but without its
 // name. After a change of the type, no assertion matches these values. farm cannot convert them,
-// because another type can have the same form, so the cell that changes the type gets a warning.
+// because another type can have the same form, so it refuses the cell that changes the type.
 
-// warnOfOldForms names the variables that can hold such values of the types that a unit changes.
-func (t *tx) warnOfOldForms(u *unit) error {
-	const text = "%s: warning: type %s is changed, but the engine yaegi cannot convert its values in the interfaces of %s, so they no longer have that type. " +
-		"Restore the old declaration, or set these values again. A namespace with --engine vm converts them.\n"
+// checkOldForms refuses a unit that changes a type of which variables can hold such values.
+func (t *tx) checkOldForms(u *unit) error {
 	if t.live.engine != ns.EngineYaegi || len(u.TypeChanges) == 0 {
 		return nil
 	}
@@ -40,7 +38,9 @@ func (t *tx) warnOfOldForms(u *unit) error {
 			}
 		}
 		if len(referrers) > 0 {
-			fmt.Fprintf(t.live.opt.Stderr, text, u.TypeChanges[old.Name()], old.Name(), strings.Join(referrers, ", "))
+			why := "the engine yaegi cannot convert its values in the interfaces of " + strings.Join(referrers, ", ") +
+				": declare these variables again in the same cell, give the new type another name, or use a namespace with --engine vm"
+			return &ns.NotAllowedError{What: "the change of the type " + old.Name(), Why: why, Pos: u.TypeChanges[old.Name()]}
 		}
 	}
 	return nil

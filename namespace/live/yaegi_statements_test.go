@@ -31,7 +31,7 @@ func checkPrinted(t *testing.T, path string) {
 	}
 	paragraphs := strings.Split(strings.TrimSpace(string(data)), "\n\n")
 	onEngines(t, func(t *testing.T, engine string) {
-		var out bytes.Buffer // a warning spoils the output too
+		var out bytes.Buffer
 		l := newOn(t, engine, LoadOptions{Stdout: &out, Stderr: &out})
 		defer func() { l.Close() }()
 		mustRun(t, l, paragraphs[0])
@@ -56,17 +56,16 @@ func checkPrinted(t *testing.T, path string) {
 }
 
 // These cells are right, but similar ones are not, and only a run could tell them apart.
-func TestPanicsThatYaegiMayGetWrongWarn(t *testing.T) {
+func TestPanicsThatYaegiMayGetWrongAreRefused(t *testing.T) {
 	for cell, result := range map[string]string{
 		"func stop() (r any) { p := &r; *p = recover(); return }\nfunc f() { defer stop(); panic(1) }\nf()": "a result of stop",
 		"import \"fmt\"\nfunc f(i fmt.Stringer) { if i != nil { defer panic(i) } }\nf(nil)":                 "the value of this panic",
 	} {
-		var stderr bytes.Buffer
-		l := newOn(t, "yaegi", LoadOptions{Stderr: &stderr})
-		mustRun(t, l, cell)
+		l := newOn(t, "yaegi", LoadOptions{})
+		_, err := run(t, l, cell)
 		l.Close()
-		if !strings.Contains(stderr.String(), result+" may be wrong") {
-			t.Errorf("%s: got %q, want a warning about %s", cell, &stderr, result)
+		if e, ok := errors.AsType[*ns.NotAllowedError](err); !ok || !strings.HasSuffix(e.What, result) {
+			t.Errorf("%s: got %v, want a refusal of %s", cell, err, result)
 		}
 	}
 }

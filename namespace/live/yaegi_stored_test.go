@@ -49,8 +49,11 @@ l := []any{&S{1}, D{S{2}, 3}}`)
 			t.Errorf("the item %s mentions the type D", key)
 		}
 	}
-	wantJSON(t, reloaded(t, l), "l[0].(*S).N + l[1].(D).M", "4")
-	wantJSON(t, reloaded(t, l), "l[0].(io.Closer).Close() == io.EOF && l[1].(io.Closer).Close() == io.EOF", "true")
+	if _, err := run(t, reloaded(t, l), "l[1].(D).M"); !lacksName(err) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	wantJSON(t, reloaded(t, l), "l[0].(*S).N", "1")
+	wantJSON(t, reloaded(t, l), "l[0].(io.Closer).Close() == io.EOF", "true")
 	wantJSON(t, reloaded(t, l), "l[0].(interface{ Close() error }).Close() == io.EOF", "true")
 }
 

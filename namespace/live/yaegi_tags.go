@@ -70,7 +70,6 @@ type tagTable struct {
 	existing   untaggedValues
 	suspects   map[suspectKey]string // results of suspect
 	usedKeys   map[any]string        // see meetsTwin: key → name of its type, or ""
-	doubted    map[string]bool       // places whose doubt the run has reported
 }
 
 func (t *tagTable) beginRun() {
@@ -78,7 +77,7 @@ func (t *tagTable) beginRun() {
 	defer t.mu.Unlock()
 	t.types, t.omitted, t.removed = map[string]types.Type{}, map[string]bool{}, map[string]bool{}
 	t.existing, t.usedKeys = untaggedValues{}, map[any]string{}
-	t.suspects, t.doubted = map[suspectKey]string{}, map[string]bool{}
+	t.suspects = map[suspectKey]string{}
 	t.entered, t.unseenKeys = map[reflect.Type]map[string]bool{}, nil
 }
 

@@ -85,7 +85,11 @@ func TestLastCellRunsAfterARestore(t *testing.T) {
 				mustRun(t, first, types)
 				last := len(cells) - 1
 				for _, source := range cells[:last] {
-					mustRun(t, first, source)
+					if _, err := run(t, first, source); lacksName(err) {
+						return
+					} else if err != nil {
+						t.Fatal(err)
+					}
 				}
 				if err := second.Restore(first.Items()); err != nil {
 					t.Fatal(err)

@@ -82,7 +82,7 @@ func (l *lowerer) checkPanicValue(x *ast.Expr, isDelayed bool) {
 	ifNil := "panic(" + hostName + ".NilPanic())"
 	if isDelayed {
 		if !types.AssignableTo(types.Universe.Lookup("error").Type(), t) {
-			l.warnAtStart(*x, "WarnOfLimit", "the value of this panic", "takes a nil interface for no panic")
+			l.refuseAtStart(*x, "RefuseResult", "the value of this panic", "takes a nil interface for no panic")
 			return
 		}
 		ifNil = "return " + hostName + ".NilPanic()"

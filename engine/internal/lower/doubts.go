@@ -14,7 +14,7 @@ import (
 )
 
 // A value in an empty interface can lack its tag: see tags.go. This file shows the host each operand whose type decides
-// a result, so that the host can warn if the name of that type is lost.
+// a result, so that the host can refuse the cell if the name of that type is lost.
 
 // place returns a position as an argument for the host.
 func (l *lowerer) place(pos token.Pos) *ast.BasicLit {
@@ -34,11 +34,11 @@ func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
 	}
 }
 
-// warnAtStart makes each cell that reaches a node warn of a result, through a function of the host. WarnOfHidden takes the
-// name of a type that compiled code sees wrongly as its detail, and WarnOfLimit takes what yaegi does.
-func (l *lowerer) warnAtStart(n ast.Node, warn, result, detail string) {
+// refuseAtStart refuses each cell that can reach a node before it runs, through a function of the host. RefuseHidden takes the
+// name of a type that compiled code sees wrongly as its detail, and RefuseResult takes what yaegi does.
+func (l *lowerer) refuseAtStart(n ast.Node, refuse, result, detail string) {
 	l.usesHelpers = true // each cell that reaches this code must see it again
-	l.warnings = append(l.warnings, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, warn, l.place(n.Pos()).Value, result, detail))
+	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, refuse, l.place(n.Pos()).Value, result, detail))
 }
 
 // showToHost is doubt for an operand that matters even if the namespace declares no types.

@@ -34,7 +34,7 @@ type lowerer struct {
 	immediate   map[*ast.FuncLit]bool     // generated literals that are called at once, and so capture nothing
 	unboxed     map[ast.Expr]bool         // see markUnboxed
 	tagged      map[string][]types.Type   // see Unit.Tagged
-	warnings    []string                  // calls of the host; see warnAtStart
+	refusals    []string                  // calls of the host; see refuseAtStart
 	unseenKeys  []string                  // places of the map keys that the host cannot examine
 	keptFormats map[ast.Expr]string       // see keepFormat: format → variable
 	definedFrom map[types.Type]types.Type // result of findDefinitions

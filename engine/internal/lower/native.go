@@ -347,11 +347,11 @@ var basicVerbs = map[types.BasicInfo]string{
 	types.IsBoolean: "t", types.IsInteger: "bcdoOqxXU", types.IsFloat: "beEfFgGxX", types.IsComplex: "beEfFgGxX", types.IsString: "sqxX",
 }
 
-// doubtVerb warns if operand i has a wrong verb or none, because the note of package fmt about that names its type.
+// doubtVerb refuses the cell if operand i has a wrong verb or none, because the note of package fmt about that names its type.
 func (l *lowerer) doubtVerb(x ast.Expr, verbs []verb, i int) {
 	t := l.typeOf(x)
 	if l.needsTag(t) && (i >= len(verbs) || l.rejectsVerb(t, verbs[i].char, map[types.Type]bool{})) {
-		l.warnAtStart(x, "WarnOfHidden", "the note about a wrong verb", l.typeName(t))
+		l.refuseAtStart(x, "RefuseHidden", "the note about a wrong verb", l.typeName(t))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // In a standard interface, a value of the cell has only the methods of that interface. Some compiled functions look for
-// further methods, and give another result without them. This file lets the host warn of that.
+// further methods, and give another result without them. This file lets the host refuse that.
 
 // extensions maps a method of an interface to the optional methods of its values.
 var extensions = map[string][]string{
@@ -118,7 +118,7 @@ func (l *lowerer) doubtOptional(n *ast.SelectorExpr, call *ast.CallExpr) {
 	}
 }
 
-// doubtDeclared warns of a function whose operands are not known if a declared type that fits has one of the methods.
+// doubtDeclared refuses a function whose operands are not known if a declared type that fits has one of the methods.
 func (l *lowerer) doubtDeclared(n *ast.SelectorExpr, methods []string, fits func(types.Type) bool) {
 	if len(methods) == 0 {
 		return
@@ -131,7 +131,7 @@ func (l *lowerer) doubtDeclared(n *ast.SelectorExpr, methods []string, fits func
 		}
 	}
 	if names != nil {
-		l.warnAtStart(n, "WarnOfHidden", "the result of "+n.Sel.Name, slices.Min(names))
+		l.refuseAtStart(n, "RefuseHidden", "the result of "+n.Sel.Name, slices.Min(names))
 	}
 }
 

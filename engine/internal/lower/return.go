@@ -60,7 +60,7 @@ func (l *lowerer) isolateResults(n ast.Decl) {
 		return
 	}
 	if l.callsRecover(d.Body) {
-		l.warnAtStart(d, "WarnOfLimit", "a pointer or closure that keeps a result of "+d.Name.Name, "shares that result between the calls of a function that calls recover")
+		l.refuseAtStart(d, "RefuseResult", "a pointer or closure that keeps a result of "+d.Name.Name, "shares that result between the calls of a function that calls recover")
 		return
 	}
 	pos, results := d.Body.Pos(), f.Signature().Results()

@@ -332,7 +332,7 @@ func (l *lowerer) prologue(hasMethods bool) string {
 	for _, name := range slices.Sorted(maps.Keys(l.untagged)) {
 		fmt.Fprintf(&b, "%s.OmitTags(%q); ", hostName, name)
 	}
-	for _, call := range l.warnings {
+	for _, call := range l.refusals {
 		b.WriteString(call + "; ")
 	}
 	for _, at := range l.unseenKeys {

@@ -5,34 +5,35 @@ package jobcode
 
 import (
 	"errors"
+	"go/ast"
 	"go/types"
 	"slices"
-	"strings"
 
 	"farm/api"
 	"farm/engine/cell"
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/tables/records"
 	"farm/internal/work/finding"
+	"farm/internal/work/purity"
 	"farm/namespace"
 )
 
 // Report is the result of a check.
 type Report struct {
 	Signature *types.Signature // of the function for the inputs; nil if it is not known
-	Warnings  []*api.Finding
-	Refusal   *api.Finding // nil if the job can start
+	Warnings  []*api.Finding   // with the findings that refuse only a new job
+	Refusal   *api.Finding     // nil if the job can start
 
 	partial bool // the refusal is a jsonfit.PartialError
 }
 
-// Findings returns the report as the answer of a node. A fold that gets only a part of each result is a warning there, because a
-// program can share a type between several folds on purpose.
+// Findings returns the report as the answer of a node. A fold that gets only a part of each result refuses only a new job
+// there, because the last release has started such jobs for the library and HTTP.
 func (r Report) Findings() *api.Findings {
 	answer := &api.Findings{Findings: slices.Clone(r.Warnings)}
 	switch {
 	case r.partial:
-		answer.Findings = append(answer.Findings, finding.Warning(finding.FoldJSON, r.Refusal.Function, "%s", r.Refusal.Message))
+		answer.Findings = append(answer.Findings, finding.RefusalOfNew(finding.FoldTypes, r.Refusal.Function, "%s", r.Refusal.Message))
 	case r.Refusal != nil:
 		answer.Findings = append(answer.Findings, r.Refusal)
 	}
@@ -47,8 +48,11 @@ func (r Report) Findings() *api.Findings {
 // Hostile source can make the compiler use much time and memory. Call Check only in a process that may fail.
 func Check(q *api.CheckCode) Report {
 	pkg, refusal := declarations(q)
-	if pkg == nil {
+	if refusal != nil {
 		return Report{Refusal: refusal}
+	}
+	if pkg == nil {
+		return Report{Warnings: ofVariables(q)}
 	}
 	call, refusal := function(pkg, q.Call)
 	if refusal != nil {
@@ -66,7 +70,7 @@ func Check(q *api.CheckCode) Report {
 		r.partial = errors.As(err, new(*jsonfit.PartialError))
 	}
 	if call != nil {
-		r.Warnings = slices.Concat(r.Warnings, OfResults(q.Call, call), ofVariables(q))
+		r.Warnings = slices.Concat(r.Warnings, OfResults(q.Call, call, q.FoldCall != ""), ofVariables(q))
 	}
 	return r
 }
@@ -133,16 +137,26 @@ func OfFold(fold, warning string, err error) (warnings []*api.Finding, refusal *
 	return nil, nil
 }
 
-// ofVariables names the package variables that the function changes.
+// ofVariables returns the refusal of a function that changes package variables, if it does.
 func ofVariables(q *api.CheckCode) []*api.Finding {
-	names := namespace.ChangedVariables(q.Source, q.Call)
-	if len(names) == 0 {
+	code, err := cell.NewCompilerFor(cell.VM).SyntaxOf(q.Source)
+	if err != nil { // the compiler has reported it
 		return nil
 	}
-	noun := "variables"
-	if len(names) == 1 {
-		noun = "variable"
+	if refusal := programOf(code, purity.Marked(q.Source)).Check(q.Call); refusal != nil {
+		return []*api.Finding{refusal}
 	}
-	return []*api.Finding{finding.Warning(finding.PackageVariables, q.Call, "%s changes the package %s %s, but each task starts with fresh variables, so the results "+
-		"can depend on how farm groups the inputs; use local variables, and seed a generator from the input (see docs/jobs.md)", q.Call, noun, strings.Join(names, ", "))}
+	return nil
+}
+
+// OfStoredVariables returns the refusal of a function of a namespace that changes variables other than the caches, or nil.
+func OfStoredVariables(env *cell.Env, function string, caches []string) *api.Finding {
+	program := programOf(env.Syntax(), caches)
+	program.Stored = true
+	return program.Check(function)
+}
+
+func programOf(code cell.Syntax, caches []string) purity.Program {
+	main := purity.Package{Types: code.Package, Files: []*ast.File{code.File}, InitOrder: code.Info.InitOrder, Caches: caches}
+	return purity.Program{Info: code.Info, Packages: []purity.Package{main}}
 }

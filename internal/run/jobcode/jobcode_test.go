@@ -22,7 +22,7 @@ type own struct{ n int }
 func (own) MarshalText() ([]byte, error) { return nil, nil }
 var _ time.Time
 `
-	isHidden := map[string]bool{"hidden": true, "skipped": true, "struct{ hidden }": true}
+	isHidden := map[string]bool{"hidden": true, "struct{ hidden }": true}
 	rapid.Check(t, func(r *rapid.T) {
 		result := rapid.SampledFrom([]string{"hidden", "skipped", "struct{ hidden }", "open", "struct{ *open }", "own", "time.Time", "struct{}", "int"}).Draw(r, "type")
 		want := isHidden[result]

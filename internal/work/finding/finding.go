@@ -22,18 +22,22 @@ const (
 	FoldTypes    = "fold-types"    // the fold would miss a part of the results
 )
 
-// The codes of warnings.
+// The codes of findings that refuse only a new job. A node of the last release gives them as warnings.
 const (
-	FoldJSON         = "fold-json"         // results can change on their way to the fold
-	ConcreteError    = "concrete-error"    // the last result has a type of its own, and counts as the error
 	HiddenResult     = "hidden-result"     // the results contain a struct without exported fields
 	OmittedField     = "omitted-field"     // their JSON lacks an exported field
 	PackageVariables = "package-variables" // the function changes package variables
-	NoSpeculation    = "no-speculation"    // the job asks for second attempts, and gets none
-	InputJSON        = "input-json"        // a part of an input does not reach the function, or a field stays zero
-	UnfitInput       = "unfit-input"       // the function cannot read an input, which will therefore fail
-	Unchecked        = "unchecked"         // the farm could not check the code or the inputs
-	Unfollowed       = "unfollowed"        // a reused result can depend on a file that farm does not compare, or a continued job keeps a setting
+)
+
+// The codes of warnings.
+const (
+	FoldJSON      = "fold-json"      // results can change on their way to the fold
+	ConcreteError = "concrete-error" // the last result has a type of its own, and counts as the error
+	NoSpeculation = "no-speculation" // the job asks for second attempts, and gets none
+	InputJSON     = "input-json"     // a part of an input does not reach the function, or a field stays zero
+	UnfitInput    = "unfit-input"    // the function cannot read an input, which will therefore fail
+	Unchecked     = "unchecked"      // the farm could not check the code or the inputs
+	Unfollowed    = "unfollowed"     // a reused result can depend on a file that farm does not compare, or a continued job keeps a setting
 )
 
 // IsTaskError reports whether a code is also the kind of a task's error.
@@ -50,6 +54,13 @@ func Warning(code, function, format string, args ...any) *api.Finding {
 func Refusal(code, function, format string, args ...any) *api.Finding {
 	f := Warning(code, function, format, args...)
 	f.Refuses = true
+	return f
+}
+
+// RefusalOfNew returns a finding that refuses the job, unless the job exists already: a job that a release has begun must finish.
+func RefusalOfNew(code, function, format string, args ...any) *api.Finding {
+	f := Warning(code, function, format, args...)
+	f.RefusesNew = true
 	return f
 }
 

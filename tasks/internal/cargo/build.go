@@ -8,13 +8,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"farm/api"
 	"farm/internal/run/program/gobuild"
 	"farm/internal/tables/records"
 )
 
 // Built returns the program with the executables that a package has given.
 func Built(ctx context.Context, source *gobuild.Package, built []gobuild.Executable) (*Program, error) {
-	return loadedSource{source, new(sync.Map)}.program(ctx, built)
+	return loadedSource{Package: source, inputTypes: new(sync.Map), refusals: new(sync.Map)}.program(ctx, built)
 }
 
 // program returns the program with these executables.
@@ -44,6 +45,18 @@ func (f fileContent) WriteTo(w io.Writer) (int64, error) {
 type loadedSource struct {
 	*gobuild.Package
 	inputTypes *sync.Map // by function; each call of Signature parses packages again
+	refusals   *sync.Map // likewise for CheckVariables
+}
+
+func (s loadedSource) checkVariables(ctx context.Context, function string) (*api.Finding, error) {
+	if known, ok := s.refusals.Load(function); ok {
+		return known.(*api.Finding), nil
+	}
+	refusal, err := s.CheckVariables(ctx, function)
+	if err == nil {
+		s.refusals.Store(function, refusal)
+	}
+	return refusal, err
 }
 
 func (s loadedSource) inputType(ctx context.Context, function string) *records.Type {

@@ -22,7 +22,7 @@ func TestProgramKnowsTheTypeOfItsInputs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Program{source: loadedSource{loaded, new(sync.Map)}}
+	p := &Program{source: loadedSource{Package: loaded, inputTypes: new(sync.Map)}}
 	typ := p.InputType(t.Context(), "Price")
 	if typ == nil || !slices.Equal(typ.Names(), []string{"UnitPrice"}) {
 		t.Fatalf("the type is %+v", typ)

@@ -23,6 +23,7 @@ type programSource interface {
 	CheckMethod(name string) error
 	FoldSource(ctx context.Context, name string) (string, error)
 	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
+	checkVariables(ctx context.Context, function string) (*api.Finding, error)
 	parameters(function string) []string
 	origin(ctx context.Context, p *Program) Origin
 	OnceFault(ctx context.Context, method string) (string, error)
@@ -75,6 +76,14 @@ func (p *Program) CheckCall(ctx context.Context, name string) error {
 		}
 	}
 	return nil
+}
+
+// CheckVariables returns the refusal of a map whose function changes package variables, or nil. p can be nil.
+func (p *Program) CheckVariables(ctx context.Context, function string) (*api.Finding, error) {
+	if p == nil || p.source == nil {
+		return nil, nil
+	}
+	return p.source.checkVariables(ctx, function)
 }
 
 // CheckTask is CheckCall for a submission, which calls a method if it has a namespace.

@@ -26,8 +26,8 @@ func (a *actions) mapCommand() *cli.Command {
 		Name:      "map",
 		Usage:     "call a Go function or a handler for each input",
 		UsageText: "farm map --call FUNC [flags] FILE.go | FOLDER\nfarm map --handler NAME [flags] [--fold NS:FUNC FILE.go]",
-		Description: "What to run: FILE.go is a plain Go file, which farm interprets (docs/cells.md). It can use neither the disk nor the network. Each task " +
-			"starts with fresh package variables, so the command warns if FUNC changes one.\n\n" +
+		Description: "What to run: FILE.go is a plain Go file, which farm interprets (docs/cells.md). It can use neither the disk nor the network. farm refuses " +
+			"a FUNC that changes a package variable, unless the line //farm:cache marks that variable as a memo table.\n\n" +
 			"Inputs: Each record of the input is an argument for FUNC: a JSON value, a row of a table, or a line of text. If FUNC has " +
 			"several parameters, a record is an array of them, or a row with columns of their names. docs/files.md describes " +
 			"the formats, and --preview shows the first records.\n\n" +

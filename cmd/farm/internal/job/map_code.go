@@ -1,11 +1,14 @@
 package job
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"go/types"
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text/jsonfit"
@@ -13,6 +16,7 @@ import (
 	"farm/internal/tables/records"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/tasks"
 )
 
 // previewMap prints the first inputs of a map. If there is code, its function determines their type.
@@ -44,7 +48,9 @@ func (a *actions) loadCode(ctx context.Context, o *mapOptions) (work.Source, err
 		return src, err
 	}
 	o.Source = src.Text
-	a.tellWarnings(o, warnings)
+	if err := a.applyFindings(o, warnings); err != nil {
+		return src, err
+	}
 	o.Files, err = work.ReadFiles(o.shared)
 	return src, err
 }
@@ -96,9 +102,18 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 		return fold, err
 	}
 	o.Source = fold.Text
-	o.folder.WarnOfVariables(ctx, a.io, o.Call)
 	o.signature = sig
-	a.tellWarnings(o, jobcode.OfResults(o.Call, sig))
+	findings := jobcode.OfResults(o.Call, sig, o.FoldCall != "")
+	changes, err := o.folder.CheckVariables(ctx, o.Call)
+	if err != nil {
+		return fold, work.BuildFailed(a.io, err)
+	}
+	if changes != nil {
+		findings = append(findings, changes)
+	}
+	if err := a.applyFindings(o, findings); err != nil {
+		return fold, err
+	}
 	o.noValues = len(jsonfit.Values(sig)) == 0
 	if o.detach {
 		o.folder.WarnOfLostFiles(ctx, a.io, o.Call, o.KeepFiles, o.Grants)
@@ -110,24 +125,44 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 func (a *actions) checkFoldOfFolder(ctx context.Context, o *mapOptions, fold work.Source) error {
 	warning, err := o.folder.CheckFoldFits(ctx, o.Call, o.FoldCall)
 	warnings, refusal := jobcode.OfFold(o.FoldCall, warning, err)
-	a.tellWarnings(o, warnings)
-	return fold.Refusal(refusal)
+	return cmp.Or(a.applyFindings(o, warnings), fold.Refusal(refusal))
 }
 
-// tellWarnings prints the warnings about the code of a map. What the JSON of results lacks does not matter if only a fold gets them.
-func (a *actions) tellWarnings(o *mapOptions, warnings []*api.Finding) {
-	onlyFolded := o.FoldCall != "" && o.out == "" && !o.detach
-	for _, w := range warnings {
-		aboutJSON := w.Code == finding.HiddenResult || w.Code == finding.OmittedField
+// applyFindings prints the warnings about the code of a map, and refuses a new job with wrong results. What the JSON of results
+// lacks matters only if the command writes them.
+func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
+	for _, f := range findings {
+		aboutJSON := f.Code == finding.HiddenResult || f.Code == finding.OmittedField
 		switch {
-		case aboutJSON && onlyFolded:
-		case w.Code == finding.HiddenResult:
-			o.explained = true
-			a.io.Message("%s", w.Message)
-		case w.Code == finding.ConcreteError:
-			a.io.Message("%s", w.Message)
+		case f.RefusesNew, aboutJSON && o.out != "":
+			if err := a.refuseNew(o, f); err != nil {
+				return err
+			}
+		case aboutJSON:
+		case f.Code == finding.ConcreteError:
+			a.io.Message("%s", f.Message)
 		default:
-			a.io.Message("warning: %s", w.Message)
+			a.io.Message("warning: %s", f.Message)
 		}
 	}
+	return nil
+}
+
+// refuseNew refuses a map, unless it continues a job. For a map with an ID, it leaves that question to the connected farm.
+func (a *actions) refuseNew(o *mapOptions, f *api.Finding) error {
+	refusal := cmdline.UsageErrorf("map: %s", f.Message)
+	if o.ID == "" {
+		return refusal
+	}
+	o.check = func(ctx context.Context, conn *connect.Connection) error {
+		_, err := conn.JobHandle(o.ID).Get(ctx)
+		if errors.Is(err, tasks.ErrNotFound) {
+			return refusal
+		}
+		if err == nil {
+			a.io.Message("job %s exists, so it continues, but a new job is refused: %s", o.ID, f.Message)
+		}
+		return err
+	}
+	return nil
 }

@@ -25,7 +25,6 @@ type outOptions struct {
 	out       string // path; "" and "-" are standard output
 	rawCSV    bool
 	json      bool // the user has asked for JSON
-	explained bool // the user knows that the results have no exported field
 	display   display
 	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 
@@ -172,7 +171,7 @@ func (r *resultFile) count(value json.RawMessage) {
 
 // commit completes the file with the results of a job. It then replaces the old file.
 func (r *resultFile) commit(job string) error {
-	if r.empty > 0 && r.filled == 0 && !r.explained {
+	if r.empty > 0 && r.filled == 0 {
 		r.io.Message("every result is empty ({}); if they are structs, export their fields: %s", jobcode.ExportAdvice)
 	}
 	if r.file == nil {

@@ -10,7 +10,6 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/front/console"
 	"farm/internal/run/program/gobuild"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -30,19 +29,6 @@ func sourceFailed(ctx context.Context, streams *console.Streams, err error) erro
 		return BuildFailed(streams, err)
 	}
 	return cmdline.UsageErrorf("%v", err)
-}
-
-// WarnOfVariables names the package variables that the function of a map changes.
-func (f *Folder) WarnOfVariables(ctx context.Context, streams *console.Streams, call string) {
-	sketch, _ := f.Sketch(ctx, call) // the build reports the error
-	if sketch == "" {
-		return
-	}
-	if names := namespace.ChangedVariables(sketch, call); len(names) > 0 {
-		streams.Message("warning: %s changes the package %s %s. Each process of a program keeps its own variables from call to call, so the results "+
-			"can depend on which inputs it had before; use local variables, or sync.OnceValue for a cache (see docs/programs.md)",
-			call, console.Plural(len(names), "variable"), strings.Join(names, ", "))
-	}
 }
 
 // Fold returns the cell with the function of a fold and the declarations that it needs. If a cell cannot

@@ -136,7 +136,7 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 		if c.place.isBatch() && c.place.Reuse {
 			lack = "--reuse does not compare"
 		}
-		c.streams.Message("warning: %s names your %s %s, which %s; add --env %s, unless a value is secret, because everybody who can see the work can read it",
+		c.streams.Message("warning: %s names your %s %s, which %s; add --env %s",
 			source, console.Plural(len(names), "variable"), strings.Join(names, ", "), lack, strings.Join(names, " --env "))
 	}
 	if c.place.Slurm {

@@ -61,7 +61,7 @@ func (p *Package) Fold(ctx context.Context, name string) (*Fold, error) {
 	}
 	w := newCellWriter(p, n)
 	w.text = append(w.text, "package main\n"...) // in a whole program, a cell initializes variables as Go does
-	w.writeImports(func(string) bool { return true })
+	w.writeImports()
 	for _, d := range n.all {
 		if n.has(d) {
 			w.writeDecl(d)
@@ -170,46 +170,6 @@ func (f *Fold) Locate(message string) (located, reason string) {
 	return strings.Join(lines, "\n"), reason
 }
 
-// Sketch returns a function and the declarations that it needs in the form of a cell, so that tools for
-// cells can analyse them. It is no valid cell, because it has only the imports that most cells use.
-// Sketch returns "" if the function reaches no package variable.
-func (p *Package) Sketch(ctx context.Context, name string) (string, error) {
-	if !slices.ContainsFunc(newIndex(p.Source).all, func(d *decl) bool { return d.is(token.VAR) }) {
-		return "", nil
-	}
-	n, err := p.needsOf(ctx, name)
-	if err != nil || !slices.ContainsFunc(n.list, func(d *decl) bool { return d.is(token.VAR) }) {
-		return "", err
-	}
-	w := newCellWriter(p, n)
-	w.writeImports(plainPackage().MatchString)
-	written := map[*decl]bool{}
-	var write func(d *decl)
-	write = func(d *decl) {
-		if written[d] {
-			return
-		}
-		written[d] = true
-		for _, other := range n.usesOf(d).decls { // a cell needs its variables in order
-			write(other)
-		}
-		if fn := d.function(); fn != nil && (fn.Body == nil || d.title() == "main") {
-			return
-		}
-		if d.is(token.VAR) {
-			if own := n.needsOf(d); own.exported || own.imports("os") || own.imports("log") { // the cell may not know its type
-				w.text = fmt.Appendf(w.text, "var %s any\n", strings.Join(d.names, ", "))
-				return
-			}
-		}
-		w.writeDecl(d)
-	}
-	for _, d := range n.list {
-		write(d)
-	}
-	return string(w.text), nil
-}
-
 // cellWriter writes declarations of several files into one text.
 type cellWriter struct {
 	p      *Package
@@ -288,12 +248,9 @@ func (w *cellWriter) begin(pc piece) {
 	w.pieces = append(w.pieces, pc)
 }
 
-func (w *cellWriter) writeImports(wanted func(path string) bool) {
+func (w *cellWriter) writeImports() {
 	for _, name := range slices.Sorted(maps.Keys(w.first)) {
 		use := w.first[name]
-		if !wanted(use.path) {
-			continue
-		}
 		w.begin(piece{origin: w.p.Fset.Position(use.Pos()), reason: w.n.reason(use.in)})
 		w.text = append(w.text, "import "...)
 		if name != w.n.packages[use.path].Name {

@@ -233,9 +233,3 @@ func (n *needs) addInitializers() {
 		}
 	}
 }
-
-func (n *needs) imports(path string) bool {
-	return slices.ContainsFunc(n.list, func(d *decl) bool {
-		return slices.ContainsFunc(n.usesOf(d).imports, func(i importUse) bool { return i.path == path })
-	})
-}

@@ -16,18 +16,25 @@ type RefusalError struct{ Finding *api.Finding }
 
 func (r *RefusalError) Error() string { return r.Finding.Message }
 
-// checkCode lets the farm check the cell of the map, because a client links no compiler. It returns the warnings.
+// checkCode checks the code of the map, and returns the warnings.
 func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
-	if m.Spec.Source == "" || finding.IsChecked(ctx) {
+	if finding.IsChecked(ctx) {
 		return nil, nil
 	}
-	answer, err := m.askAboutCode(ctx)
+	findings, err := m.findInCode(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var warnings []*api.Finding
-	for _, f := range answer.GetFindings() {
+	for _, f := range findings {
 		switch {
+		case f.RefusesNew:
+			if _, err := m.farm.Job(ctx, m.ID); errors.Is(err, conn.ErrNotFound) {
+				return nil, &RefusalError{f}
+			} else if err != nil {
+				return nil, err
+			}
+			warnings = append(warnings, f)
 		case !f.Refuses:
 			warnings = append(warnings, f)
 		case !f.UnlessDeclared || m.foldNamespaceStaysEmpty(ctx):
@@ -35,6 +42,20 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 		}
 	}
 	return warnings, nil
+}
+
+// findInCode returns the findings about the program and the cell of the map. The farm checks the cell, because a client links
+// no compiler.
+func (m *Plan) findInCode(ctx context.Context) (findings []*api.Finding, err error) {
+	refusal, err := m.Program.CheckVariables(ctx, m.Spec.Call)
+	if refusal != nil {
+		findings = append(findings, refusal)
+	}
+	if err != nil || m.Spec.Source == "" {
+		return findings, err
+	}
+	answer, err := m.askAboutCode(ctx)
+	return append(findings, answer.GetFindings()...), err
 }
 
 // askAboutCode returns the answer of the farm about the cell of the map.

@@ -18,7 +18,7 @@ type ErrorAnswer struct {
 type ErrorDetail struct {
 	Kind    string `json:"kind" about:"invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal; for a read also error or failed"`
 	Message string `json:"message" about:"text for people"`
-	Code    string `json:"code,omitempty" about:"for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context or fold-types; for a read of a method that is not deployed: no-method"`
+	Code    string `json:"code,omitempty" about:"for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context, fold-types, package-variables, hidden-result or omitted-field; for a read of a method that is not deployed: no-method"`
 }
 
 // refusal is an error with a status of its own.

@@ -33,7 +33,7 @@ var (
 		{"", "string", "len(x)", [...]string{"fold-types", "fold-types", "fold-types"}},
 		{"type Part struct{ N int }", "Part", "x.N", [...]string{"fold-types", "fold-types", ""}},
 		{"type Part struct{ Count int }", "Part", "x.Count", [...]string{"fold-types", "fold-types", "fold-types"}},
-		{"type Part struct{ N, Count int }", "Part", "x.N", [...]string{"fold-types", "fold-types", partialFold}},
+		{"type Part struct{ N, Count int }", "Part", "x.N", [...]string{"fold-types", "fold-types", "fold-types"}},
 	}
 	someMistakes = []struct{ old, text, finding string }{
 		{"total = ", "sum = ", "compile"},
@@ -42,9 +42,6 @@ var (
 		{"var total", "import \"os/exec\"\nvar _ = exec.Command\nvar total", "not-allowed"},
 	}
 )
-
-// partialFold stands for the one finding about which the interfaces differ: the command refuses, and the others warn.
-const partialFold = "partial"
 
 // generatedJob is a map of F with the fold Add.
 type generatedJob struct {
@@ -184,8 +181,7 @@ func (x trial) badSource() {
 }
 
 // compareFindings checks that all ways refuse a job for the same reason, or give it the same warning and its total.
-func (x trial) compareFindings(j generatedJob, finding string) {
-	code := strings.Replace(finding, partialFold, "fold-json", 1)
+func (x trial) compareFindings(j generatedJob, code string) {
 	refuses := code != "" && code != "fold-json"
 	var reason string
 	for _, w := range ways { // the library is the first
@@ -197,7 +193,7 @@ func (x trial) compareFindings(j generatedJob, finding string) {
 		if !strings.Contains(e.said, reason) || (w.name != "command" && e.code != code) {
 			x.t.Errorf("%s\n%s says %+v, want %q and %q", j.source(), w.name, e, code, reason)
 		}
-		if refuses || (finding == partialFold && w.name == "command") {
+		if refuses {
 			x.wantRefusal(j, e)
 		} else {
 			x.wantTotal(j, e)

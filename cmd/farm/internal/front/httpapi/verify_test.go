@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/internal/dev/tier"
+	"farm/internal/work/finding"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -63,5 +64,11 @@ func TestNodeWithoutAWorkerChecksCode(t *testing.T) {
 	tier.Nightly(t)
 	u := startFarm(t, localfarm.ClusterOptions{Nodes: 1, Args: []string{"--no-work"}}).user(t, 0)
 	u.send("POST jobs", cell("func F(n int) int { return m }", `"call":"F","inputs":[1]`), 400, `"code":"compile"`, "undefined: m")
-	u.send("POST jobs", cell("var n int\nfunc F(int) { n++ }", `"call":"F","inputs":[1]`), 201, `"code":"package-variables"`)
+
+	const counting, job = "var n int\nfunc F(int) { n++ }", `"id":"begun","call":"F","inputs":[1]`
+	u.send("POST jobs", cell(counting, job), 400, `"code":"package-variables"`)
+	u.send("POST jobs", cell("//farm:cache\n"+counting, `"call":"F","inputs":[1]`), 201)
+	unchecked := u.farm.Map(tasks.Map{ID: "begun", Source: counting, Call: "F"}, tasks.Values([]int{1})) // as of an earlier release
+	must(unchecked.Submit(finding.AfterCheck(t.Context())))(t)
+	u.send("POST jobs", cell(counting, job), 201, `"code":"package-variables"`)
 }

@@ -37,7 +37,7 @@ func (r *run) runCode(s step) error {
 		r.out.result(data)
 	}
 	r.recordDeclared(s.code)
-	return nil
+	return r.recordCaches(s.code)
 }
 
 // runTask checks and runs a cell, and passes the events of its task to observe. It returns the finished

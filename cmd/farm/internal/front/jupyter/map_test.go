@@ -133,6 +133,7 @@ func counted(s string) int { calls++; return 0 }`)
 	c.shows("texts[39][1<<16-1:]", `"h!!!"`)
 	c.run("%scatter texts 2\n%gather texts")
 	c.shows("texts[39][1<<16-1:]", `"h!!!"`)
+	c.run("//farm:cache\ncalls := 0")
 	c.run("two := texts[:2]\n%map zeros = counted two", "only in the job's copy")
 	c.shows("calls", "0")
 	if slices.ContainsFunc(must(sharedFarm(t).Namespaces(t.Context(), strings.Fields(c.run("%ns").text())[2]+"*"))(t), func(ns *tasks.NamespaceInfo) bool {

@@ -76,6 +76,9 @@ func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	if old, ok, err := r.rememberedJob(m.result, idPrefix); err != nil || ok {
 		return old, true, errors.Join(err, copied.Drop(r.wait))
 	}
+	if err := r.checkVariables(m); err != nil { // only here, because a job that has begun can continue
+		return memo, false, errors.Join(err, copied.Drop(r.wait))
+	}
 	memo.Timeout = r.timeout
 	memo.Job, memo.Version, memo.Type, memo.Declaration = idPrefix+random, info.Version, m.listType(), m.declaration(m.scope)
 	if err := r.forgetMap(m.result, memo.Copy); err != nil {

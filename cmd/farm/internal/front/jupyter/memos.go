@@ -36,6 +36,8 @@ type memos struct {
 	Inferred map[string]inferredMemo `json:"inferred"`
 	// Maps has the jobs of %map whose success no kernel has seen, by the variable for their results.
 	Maps map[string]mapMemo `json:"maps,omitempty"`
+	// Caches has the variables that a cell has marked with //farm:cache.
+	Caches []string `json:"caches,omitempty"`
 
 	// Created identifies the namespace whose versions the following fields describe.
 	Created time.Time `json:"created"`

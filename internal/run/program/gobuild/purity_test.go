@@ -1,0 +1,48 @@
+package gobuild
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestCheckVariables(t *testing.T) {
+	dir := t.TempDir()
+	tree{"go.mod": "module lab\n\ngo 1.26.0\n", "dice/dice.go": `package dice
+import "math/rand"
+var rng *rand.Rand
+func init() { rng = rand.New(rand.NewSource(7)) }
+func Roll() int { return rng.Intn(6) }
+//farm:cache
+var memo = map[int]int{}
+func Square(n int) int { memo[n] = n * n; return memo[n] }
+`, "lab.go": `package main
+import ("crypto/sha256"; "database/sql"; "farm"; "fmt"; "lab/dice"; "log/slog"; "net/http"; "os"; "sync"; "time")
+var (
+	first   = dice.Roll()
+	digest  = sha256.New()
+	client  = &http.Client{Timeout: time.Second}
+	logger  = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	db      = sync.OnceValue(func() *sql.DB { return sql.OpenDB(nil) })
+	journal, _ = os.Create("journal")
+)
+func Throw(int) int { return dice.Roll() }
+func Hash(b []byte) []byte { digest.Write(b); return digest.Sum(nil) }
+func Square(n int) int { return dice.Square(n) + first }
+func Fetch(url string) (n int) {
+	r, _ := client.Get(url)
+	r.Header.Set("a", farm.Arg("a"))
+	db().QueryRow("").Scan(&n)
+	logger.Info(url)
+	fmt.Fprintln(journal, url)
+	return n
+}
+func Broken(n int) (int, int) { a, b := Square(); copy(); struct{}{1}.x++; return append(a, b, c...) }
+`}.write(t, dir)
+	p := load(t, dir)
+	for call, want := range map[string]string{"Throw": "variable dice.rng (in Roll),", "Hash": "variable digest,", "Square": "", "Fetch": "", "Broken": ""} {
+		refusal, err := p.CheckVariables(t.Context(), call)
+		if err != nil || (refusal == nil) != (want == "") || !strings.Contains(refusal.GetMessage(), want) {
+			t.Errorf("%s: got %v, %v, want %q", call, refusal, err, want)
+		}
+	}
+}

@@ -1,0 +1,273 @@
+package purity
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+)
+
+// call is a call of a function value. The arguments of a variadic parameter are in one slice.
+type call struct {
+	site   ast.Node
+	args   []value
+	result types.Type // nil if the caller ignores it
+}
+
+func (c call) arg(i int) value {
+	if i < len(c.args) {
+		return c.args[i]
+	}
+	return nil
+}
+
+// visit is a call of a body from one site, or the second round of a loop.
+type visit struct {
+	site, body ast.Node
+	shared     bool // an argument refers to a package variable
+}
+
+// The number of paths through a program is exponential, so the analysis has limits.
+const (
+	// maxVisits limits the repetitions of one visit.
+	maxVisits = 16
+	// maxStatements is the number of statements after which the analysis reads each function only once more.
+	maxStatements = 30_000
+	// maxEmbedding limits the interfaces through which one call finds its method. Such a chain can be a cycle.
+	maxEmbedding = 4
+)
+
+func (a *analysis) mayVisit(v visit) bool {
+	limit := maxVisits
+	if a.statements > maxStatements {
+		v.site, limit = nil, 1
+	}
+	a.visits[v]++
+	return a.visits[v] <= limit
+}
+
+// newFunction returns a function value that keeps the given references.
+func (a *analysis) newFunction(kept value, run func(call) value) value {
+	places := a.allocate(kept.under(hiddenStep))
+	places[0].call = run
+	return pointerTo(places)
+}
+
+// invoke calls each function that a value can be.
+func (a *analysis) invoke(functions value, c call) (result value) {
+	var branches []func()
+	for _, p := range functions.targets() {
+		if p.call != nil {
+			branches = append(branches, func() { result = result.with(p.call(c)) })
+		}
+	}
+	if len(branches) == 0 {
+		return a.unknownResult(c)
+	}
+	a.oneOf(branches...)
+	return result
+}
+
+// unknownResult returns the result of a call whose code the analysis does not read.
+func (a *analysis) unknownResult(c call) value {
+	results, ok := c.result.(*types.Tuple)
+	if !ok && c.result != nil {
+		return a.unknown(c.result, nil).withType(c.result)
+	}
+	var values []value
+	for v := range results.Variables() {
+		values = append(values, a.unknown(v.Type(), nil).withType(v.Type()))
+	}
+	return tuple(values)
+}
+
+// function returns a declared function as a value, or a method of type t with its receiver.
+func (a *analysis) function(fn *types.Func, t types.Type, receiver value) value {
+	fn = fn.Origin()
+	return a.newFunction(receiver, func(c call) value {
+		d := a.bodies[fn]
+		if d == nil {
+			return a.callLibrary(fn, t, receiver, c)
+		}
+		defer func(caller string) { a.current = caller }(a.current)
+		a.current = fn.Name()
+		return a.newFrame(nil).enter(d.Body, fn.Signature(), receiver, c)
+	})
+}
+
+func (f *frame) closure(x *ast.FuncLit) value {
+	sig, ok := f.typeOf(x).(*types.Signature)
+	if !ok {
+		return nil
+	}
+	captured := map[*types.Var][]place{}
+	var kept value
+	for n := range ast.Preorder(x.Body) {
+		name, _ := n.(*ast.Ident)
+		if v, ok := f.Info.Uses[name].(*types.Var); ok && f.locals[v] != nil {
+			captured[v] = f.locals[v]
+			kept = kept.withUpTo(pointerTo(f.locals[v]), maxListed)
+		}
+	}
+	return f.newFunction(kept, func(c call) value { return f.newFrame(captured).enter(x.Body, sig, nil, c) })
+}
+
+// enter runs the body of a function in a new frame.
+func (f *frame) enter(body *ast.BlockStmt, sig *types.Signature, receiver value, c call) value {
+	v := visit{site: c.site, body: body, shared: slices.ContainsFunc(slices.Concat(receiver, tuple(c.args)), reference.isShared)}
+	if f.active[v] || !f.mayVisit(v) {
+		return f.unknownResult(c)
+	}
+	f.active[v] = true
+	defer delete(f.active, v)
+	if sig.Recv() != nil {
+		f.locals[sig.Recv()] = f.allocate(receiver)
+	}
+	for i := range sig.Params().Len() {
+		f.locals[sig.Params().At(i)] = f.allocate(c.arg(i))
+	}
+	f.results = sig.Results()
+	for result := range f.results.Variables() {
+		f.locals[result] = f.allocate(nil)
+	}
+	f.run(body)
+	return f.returned
+}
+
+// selectMethod returns the method value or method expression x.m.
+func (f *frame) selectMethod(x ast.Expr, kind types.SelectionKind, m *types.Func) value {
+	if kind == types.MethodVal {
+		return f.method(f.place(x), f.typeOf(x), m, 0)
+	}
+	return f.newFunction(nil, func(c call) value {
+		bound := f.method(f.allocate(c.arg(0)), f.typeOf(x), m, 0)
+		c.args = c.args[min(1, len(c.args)):]
+		return f.invoke(bound, c)
+	})
+}
+
+// method returns the method with the name of m for the receiver of type t in some places.
+func (a *analysis) method(places []place, t types.Type, m *types.Func, depth int) value {
+	found, indices, _ := types.LookupFieldOrMethod(t, true, m.Pkg(), m.Name())
+	fn, ok := found.(*types.Func)
+	if !ok || depth > maxEmbedding {
+		return nil
+	}
+	places, t = a.follow(places, t, indices[:len(indices)-1])
+	if types.IsInterface(t) {
+		return a.dispatch(a.load(places, t), t, fn, depth+1)
+	}
+	places, t = a.dereference(places, t)
+	if hasPointerReceiver(fn) {
+		return a.function(fn, t, pointerTo(places))
+	}
+	return a.function(fn, t, a.load(places, t))
+}
+
+func hasPointerReceiver(fn *types.Func) bool {
+	receiver := fn.Signature().Recv()
+	if receiver == nil {
+		return false
+	}
+	_, ok := receiver.Type().(*types.Pointer)
+	return ok
+}
+
+// dispatch is method for the value in an interface.
+func (a *analysis) dispatch(v value, iface types.Type, m *types.Func, depth int) (methods value) {
+	seen := map[dynamicType]bool{}
+	for _, r := range v {
+		if r.at != "" || seen[r.typ] {
+			continue
+		}
+		seen[r.typ] = true
+		receiver := v.without(func(other reference) bool { return other.at == "" && other.typ != r.typ })
+		switch t := r.typ.named; {
+		case t == nil:
+			methods = methods.with(a.anyMethod(receiver, iface, m))
+		case r.typ.pointer:
+			methods = methods.with(a.method(a.allocate(receiver), types.NewPointer(t), m, depth))
+		case types.IsInterface(t): // a library has returned it
+			methods = methods.with(a.function(m, t, receiver))
+		default:
+			methods = methods.with(a.method(a.allocate(receiver), t, m, depth))
+		}
+	}
+	return methods
+}
+
+// anyMethod is dispatch for a value of unknown type, which can be each type that implements the interface.
+func (a *analysis) anyMethod(receiver value, iface types.Type, m *types.Func) value {
+	methods := a.function(m, iface, receiver)
+	for _, fn := range a.methods[m.Name()] {
+		if t := fn.Signature().Recv().Type(); types.AssignableTo(t, iface) {
+			methods = methods.with(a.function(fn, t, a.assert(receiver, t)))
+		}
+	}
+	return methods
+}
+
+func (f *frame) evalCall(x *ast.CallExpr) value {
+	count := len(x.Args)
+	if count == 1 {
+		if results, ok := f.typeOf(x.Args[0]).(*types.Tuple); ok {
+			count = results.Len()
+		}
+	}
+	c := call{site: x, args: f.evalList(x.Args, count), result: f.typeOf(x)}
+	switch fun := f.Info.Types[x.Fun]; {
+	case fun.IsBuiltin():
+		return f.callBuiltin(x, c)
+	case fun.IsType() && len(c.arg(0).targets()) == 0: // such as []byte(text)
+		return c.arg(0).with(f.newSlice(c.result))
+	case fun.IsType():
+		return c.arg(0)
+	}
+	sig, ok := f.typeOf(x.Fun).Underlying().(*types.Signature)
+	if ok && sig.Variadic() && !x.Ellipsis.IsValid() && count >= sig.Params().Len() {
+		fixed := sig.Params().Len() - 1
+		rest := value(slices.Concat(c.args[fixed:]...))
+		c.args = append(c.args[:fixed], pointerTo(f.allocate(rest.under(elementStep))))
+	}
+	return f.invoke(f.eval(x.Fun), c)
+}
+
+// newSlice returns a slice without references if t is a slice, and otherwise nil.
+func (a *analysis) newSlice(t types.Type) value {
+	if _, ok := t.Underlying().(*types.Slice); ok {
+		return pointerTo(a.allocate(nil))
+	}
+	return nil
+}
+
+// elements returns the elements of a container whose type is t.
+func (a *analysis) elements(container value, t types.Type) value {
+	return a.load(inside(container.targets(), elementStep), elementType(t))
+}
+
+func (f *frame) callBuiltin(x *ast.CallExpr, c call) value {
+	switch types.ExprString(ast.Unparen(x.Fun)) {
+	case "make", "new":
+		return pointerTo(f.allocate(c.arg(0)))
+	case "clear", "delete":
+		f.change(c.arg(0).targets())
+	case "copy":
+		if len(x.Args) > 0 {
+			f.store(inside(c.arg(0).targets(), elementStep), f.elements(c.arg(1), f.typeOf(x.Args[0])))
+		}
+	case "append":
+		f.change(c.arg(0).without(func(r reference) bool { return !r.short }).targets())
+		var added value
+		for i := 1; i < len(c.args); i++ {
+			added = added.with(c.args[i])
+		}
+		if x.Ellipsis.IsValid() {
+			added = f.elements(added, c.result)
+		}
+		longer := f.allocate(f.elements(c.arg(0), c.result).under(elementStep))
+		if len(added) > 0 {
+			f.store(inside(longer, elementStep), added)
+		}
+		return pointerTo(longer)
+	}
+	return nil
+}
