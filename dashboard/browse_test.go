@@ -84,6 +84,21 @@ func TestChangeAllMatchingTasks(t *testing.T) {
 	expect(tasks.Failed, 3)
 }
 
+func TestRetryAcceptsAKindOfCaution(t *testing.T) {
+	tier.Nightly(t)
+	b, f := newTab(t)
+	queue := tasks.NewID()
+	f.fail(t, 1, "disk full", tasks.Task{Queue: queue, FailAfterLosses: 1})
+	b.open("confirm?verb=retry&state=failed&queue=" + queue)
+	b.press("#confirm", "Retry all")
+	b.see("#change", "left out 1 task with cautions")
+	b.press("#change", "Accept a kind of caution")
+	b.see("h2", "Retry 1 failed task?")
+	b.eval(`document.querySelector("[name=accept][value=once]").click()`)
+	b.press("#confirm", "Retry all")
+	b.see("#change", "1 task retried")
+}
+
 func TestRetryAndRemoveATask(t *testing.T) {
 	tier.Nightly(t)
 	b, f := newTab(t)

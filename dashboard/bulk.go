@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/work/caution"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
 	"farm/tasks"
@@ -27,13 +29,13 @@ const (
 type bulkVerb struct {
 	Label, Past, Effect string
 	states              []tasks.State // the first one is the default
-	sparesCautions      bool
+	HasCautions         bool          // the verb itself leaves out the tasks with cautions
 	apply               func(*tasks.Client, context.Context, tasks.Filter) iter.Seq2[string, error]
 }
 
 var bulkVerbs = []bulkVerb{
 	{Label: "Retry", Past: "retried", Effect: "They run again, with all their retries.",
-		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, sparesCautions: true, apply: (*tasks.Client).RetryAll},
+		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, HasCautions: true, apply: (*tasks.Client).RetryAll},
 	{Label: "Cancel", Past: "cancelled", Effect: "You can retry them later.",
 		states: []tasks.State{tasks.Queued, tasks.Running}, apply: (*tasks.Client).CancelAll},
 	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good, and their IDs no longer prevent duplicates. Only a job keeps its own, for a retry.",
@@ -68,12 +70,13 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 	if r.filter, err = r.Form.parse(now); err != nil {
 		return r, err
 	}
-	if r.filter.State == tasks.Failed { // a retry would contradict an answer, and a removal would let its ID run again
-		r.filter.State = tasks.Unheard
-	}
 	for _, r.Verb = range bulkVerbs {
 		if r.Verb.name() == v.arg("verb") && slices.Contains(r.Verb.states, r.filter.State) {
-			r.filter.WithoutCautions = r.Verb.sparesCautions
+			if r.Verb.HasCautions {
+				r.filter.Accept = v.args["accept"]
+			} else if r.filter.State == tasks.Failed { // the removal of an answer would let its ID run again
+				r.filter.State = tasks.Unheard
+			}
 			return r, nil
 		}
 	}
@@ -94,18 +97,20 @@ func (r *bulkRequest) freeze(now time.Time) {
 func (r *bulkRequest) at(page string) string { return address(r.Form.At(page), "verb", r.Verb.name()) }
 
 func (r *bulkRequest) command() string {
-	if r.filter.WithoutCautions { // that flag implies --state unheard, because all other failures have a caution
-		return command("task "+r.Verb.name(), append(r.Form.flags(), "--without-cautions")...)
+	flags := r.Form.With("state", r.filter.State).flags()
+	for _, code := range r.filter.Accept {
+		flags = append(flags, "--accept", code)
 	}
-	return command("task "+r.Verb.name(), r.Form.With("state", r.filter.State).flags()...)
+	return command("task "+r.Verb.name(), flags...)
 }
 
 type confirmData struct {
 	bulkRequest
 	Count           *tasks.MatchCount
-	Timers          int    // of objects, among the queued tasks
-	Rough           bool   // the count can be some seconds old
-	Start, Continue string // addresses
+	Cautions        []string // that the user can accept
+	Timers          int      // of objects, among the queued tasks
+	Rough           bool     // the count can be some seconds old
+	Start, Continue string   // addresses
 }
 
 func confirmPage(ctx context.Context, v *visit) (*screen, error) {
@@ -117,7 +122,7 @@ func confirmPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := confirmData{bulkRequest: r}
+	d := confirmData{bulkRequest: r, Cautions: caution.Acceptable()}
 	r.freeze(farm.Time)
 	before := v.counts.get(v.arg("counted"))
 	if d.Count, err = v.client.Count(ctx, r.filter, before.Next); err != nil {
@@ -180,6 +185,7 @@ type bulkProgress struct {
 	Expected, Changed, Refused int
 	Refusals, Remarks          []string
 	Ended                      bool
+	LeftOut                    string // describes the tasks with cautions
 	Problem                    string // reason for an early end
 }
 
@@ -229,6 +235,8 @@ func (b *bulkChange) record(id string, err error, stopped bool) {
 		if p.Refused <= maxRefusals {
 			p.Refusals = append(p.Refusals, clip(err.Error(), maxMessage))
 		}
+	case errors.Is(err, tasks.ErrConflict):
+		p.LeftOut = err.Error()
 	case stopped:
 		p.Problem = "You have stopped the change. Its last request may still have changed further tasks."
 	default:

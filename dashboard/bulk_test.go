@@ -55,13 +55,13 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 }
 
 func TestChangesOfFailedTasksSpareAnswers(t *testing.T) {
-	for verb, flags := range map[string]string{"retry": "--state failed --without-cautions", "remove": "--state unheard"} {
-		v := &visit{&login{account: emptyAccount(t)}, url.Values{"verb": {verb}, "state": {"failed"}, "queue": {"mail"}}}
+	for verb, flags := range map[string]string{"retry": "--state failed --accept late", "remove": "--state unheard"} {
+		v := &visit{&login{account: emptyAccount(t)}, url.Values{"verb": {verb}, "state": {"failed"}, "queue": {"mail"}, "accept": {"late"}}}
 		r, err := v.bulkRequest(time.Now())
 		if want := "farm task " + verb + " --queue mail " + flags; err != nil || r.command() != want {
 			t.Errorf("got %q and %v, want %q", r.command(), err, want)
 		}
-		if r.filter.State != tasks.Unheard || r.filter.WithoutCautions != (verb == "retry") {
+		if (r.filter.State == tasks.Unheard) != (verb == "remove") {
 			t.Errorf("%s has the filter %+v", verb, r.filter)
 		}
 	}

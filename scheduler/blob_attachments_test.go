@@ -222,6 +222,11 @@ func endEverything(s *State) {
 	for _, t := range s.Live("", "", MaxLive) {
 		s.Step(&Cancel{t.ID})
 	}
+	for _, t := range s.Finished("", "", MaxLive) {
+		if s.retention.lasts(t, s.Level) {
+			s.Step(&RemoveTask{ID: t.ID})
+		}
+	}
 	for at := s.NextDeadline(); at != 0; at = s.NextDeadline() {
 		s.Advance(at)
 	}

@@ -15,6 +15,7 @@ func (s *State) ScaleRetention(divisor uint64) {
 	s.retention.limits.class.count /= divisor
 	s.retention.limits.failures.count = s.retention.limits.class.count * (MaxFailed / MaxFinished)
 	s.retention.limits.keep.count = s.retention.limits.class.count * (MaxWithKeep / MaxFinished)
+	s.retention.limits.lasting.count = max(MaxKeptFailures/divisor, 2)
 }
 
 // HasUsualSeed reports whether the generated cases are those of the gate. Only these must meet each

@@ -189,6 +189,13 @@ func (h *history) checkLeaks() {
 	for _, d := range slices.Clone(h.s.Deployments()) {
 		h.do(&RemoveDeployment{Pattern: d.Pattern, Force: true})
 	}
+	h.wait(100 * day)
+	h.catchUp()
+	for _, t := range h.finished() {
+		if isFailedSubtask(t) { // only these may stay
+			h.do(&RemoveTask{ID: t.ID})
+		}
+	}
 	for range 4 {
 		h.wait(100 * day)
 		h.catchUp()

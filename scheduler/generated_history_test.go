@@ -48,6 +48,7 @@ type history struct {
 
 	promises       []promise
 	orderAtUpgrade uint64
+	failedSubtasks []*TaskRecord   // see losesFailedSubtask
 	faults         []fault         // the first of each kind
 	answers        []Code          // to the commands of the current action
 	used           []string        // features in the next command

@@ -37,9 +37,33 @@ var openLevel = levelChange{
 		transcript: "steering",
 		needs:      "loop, step, set, fork",
 		occurs:     meetsRunningLoop,
+	}, {
+		reason:     "a failed message, timer or subtask outside a job stays, and has a limit of its own",
+		transcript: "keptfailures",
+		needs:      "submit, subtasks, permanent failure, wait for days, few kept tasks, keep",
+		occurs:     losesFailedSubtask,
 	}},
-	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds", "step in a loop"},
+	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds", "step in a loop", "few kept tasks", "keep"},
 }
+
+// losesFailedSubtask reports whether a failed subtask outside a job has expired, or counts for a small limit.
+func losesFailedSubtask(h *history, _ *event) bool {
+	hasExpired := slices.ContainsFunc(h.failedSubtasks, func(t *TaskRecord) bool {
+		keep := Retention
+		if t.Options != nil && t.Options.Keep != 0 {
+			keep = t.Options.Keep
+		}
+		return t.Finished+keep <= h.s.Clock
+	})
+	h.failedSubtasks = slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool { return !isFailedSubtask(t) })
+	if !h.crowded || len(h.failedSubtasks) == 0 {
+		return hasExpired
+	}
+	const keptFailures, otherFailures = 2, 5 // the limits of a crowded farm
+	return hasExpired || len(h.failedSubtasks) >= keptFailures || len(h.failed()) >= otherFailures
+}
+
+func isFailedSubtask(t *TaskRecord) bool { return t.State == Failed && t.Parent != "" && t.Job == "" }
 
 // meetsRunningLoop reports whether other work uses the group of a loop that runs, or could notice the copies for its readers.
 func meetsRunningLoop(h *history, e *event) bool {

@@ -461,6 +461,12 @@ const (
 	// steeredLoops is the level from which other work sees and changes the group of a running loop only
 	// between two rounds. See steps_steer.go.
 	steeredLoops = 12
+	// lastingFailures is the level from which a failed message, timer or subtask outside a job stays until
+	// somebody retries or removes it. See retention_lasting.go.
+	lastingFailures = 12
+	// repairedInputs is the level from which the success of an input dismisses its failures in earlier jobs. See
+	// retention_repaired.go.
+	repairedInputs = 12
 )
 
 // RaiseLevel raises the feature level.

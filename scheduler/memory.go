@@ -145,8 +145,14 @@ func (t *TaskRecord) mustKeepOrder() bool {
 
 // memoryForOrdered refuses the report of a task that cannot wait for memory, once the account is far above its limit.
 func (s *State) memoryForOrdered(t *TaskRecord, c *Complete, children []*Submit) Result {
-	if !t.mustKeepOrder() || s.waitOfReport(t, c, children) == nil {
+	if !t.mustKeepOrder() {
 		return Result{Code: OK}
+	}
+	switch wait := s.waitOfReport(t, c, children); {
+	case wait == nil:
+		return Result{Code: OK}
+	case wait.awaitsRepairs():
+		return refuse(Limit, lackOfRepairs)
 	}
 	isTooFar := s.isFarAboveLimit()
 	if s.Level < ownBacklogs {

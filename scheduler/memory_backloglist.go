@@ -38,6 +38,7 @@ type stockKind uint8
 const (
 	namespaceStock stockKind = iota + 1
 	failureStock             // old failed timers and replies that their objects still want
+	lastingStock             // the kept failures of the shelf in ownerKey.work; they are outside the account
 )
 
 // startsLate reports whether a task of any source was submitted with a delay or a start time.

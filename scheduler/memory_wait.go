@@ -74,8 +74,8 @@ const awaitedMemory = "memory of the nodes, to create subtasks or namespaces"
 
 // waitOfReport returns nil unless a successful report adds too much to take effect now.
 func (s *State) waitOfReport(t *TaskRecord, c *Complete, children []*Submit) *memoryWait {
-	if !s.reserveIsUsed() {
-		return nil
+	if wait := s.retention.waitForRepairs(t, children); wait != nil || !s.reserveIsUsed() {
+		return wait
 	}
 	namespaces := 0
 	if c.Access != nil {
@@ -109,8 +109,12 @@ func (s *State) awaitMemory(t *TaskRecord, wait *memoryWait) {
 	if s.endIfCancelling(t) {
 		return
 	}
-	cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
-	t.addCause(cause + s.blameBacklog(t.By))
+	if wait.awaitsRepairs() {
+		t.addCause("returned: " + lackOfRepairs)
+	} else {
+		cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
+		t.addCause(cause + s.blameBacklog(t.By))
+	}
 	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
 	if s.Level >= ownStocks {
 		t.memoryWait = wait
@@ -129,7 +133,10 @@ func (s *State) awaitMemory(t *TaskRecord, wait *memoryWait) {
 // freeFor returns the bytes that reports can now add to a backlog.
 func (s *State) freeFor(id backlogID) uint64 {
 	limit := s.memory.limit.Bytes
-	if limit == 0 {
+	if id.stock == lastingStock && s.retention.isFull(id.owner.work) {
+		return 0
+	}
+	if id.stock == lastingStock || limit == 0 {
 		return math.MaxUint64
 	}
 	return max(bytesBelow(limit+limit/reservePart, s.memoryOfWork()), s.spareIn(id))

@@ -32,6 +32,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
+	case t.inBackoff(s.due()) && t.memoryWait.awaitsRepairs():
+		return awaitedRepairs
 	case t.inBackoff(s.due()) && t.hasMemoryWait():
 		return awaitedMemory
 	case t.inBackoff(s.due()):

@@ -51,6 +51,8 @@ func (w WaitReasons) withoutPause(t *TaskRecord) WaitReason {
 		return WaitReason{Code: waiting.Condition, Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.awaiting:
 		return WaitReason{Code: waiting.Dependency, Text: "other tasks", Delayed: true}
+	case t.inBackoff(s.due()) && t.memoryWait.awaitsRepairs():
+		return WaitReason{Code: waiting.Failures, Text: awaitedRepairs, Remedy: waiting.Repair, Delayed: true, Stuck: true}
 	case t.inBackoff(s.due()) && t.hasMemoryWait():
 		return WaitReason{Code: waiting.NodeMemory, Text: awaitedMemory, Remedy: waiting.FreeMemory, Delayed: true, Stuck: true}
 	case t.inBackoff(s.due()):

@@ -28,8 +28,9 @@ type retentionStore struct {
 	limits   retentionLimits
 	observer Observer // see State.Observe
 
-	live  liveWork
-	steps *stepStore // only read, see retention_setup.go
+	live        liveWork
+	steps       *stepStore      // only read, see retention_setup.go
+	deployments *deploymentList // only read, see retention_lasting.go
 
 	// The parts in which finished tasks and jobs hold data.
 	blobs       *blobStore
@@ -94,6 +95,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		r.rec.Put(key, append([]byte{recordVersion}, t.ID...))
 	}
 	reusableTasks{r.rec}.add(t, at.level)
+	r.dismissRepaired(t, at.level)
 	if at.level >= RetentionByOutcome {
 		r.retainByOutcome(t, listed{kind: kind, at: at.now, size: size, id: t.ID}, at)
 		return

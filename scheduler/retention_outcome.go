@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/wire"
@@ -9,6 +10,7 @@ import (
 // From the level RetentionByOutcome on, the outcome of a task decides which other tasks can displace it:
 //
 //	class                   place                              at its limit
+//	kept failures           a lastingShelf per destination     their senders wait, see retention_lasting.go
 //	tasks with Keep         keepShelf                          submissions with Keep are refused
 //	parked tasks            a failureShelf for each queue      the oldest of that queue go
 //	other tasks of jobs     the list, and then resultShelf     the oldest of these go
@@ -33,13 +35,14 @@ const (
 )
 
 // retentionLimits has the limits of finished tasks. Only tests use other values than the constants.
-type retentionLimits struct{ class, failures, keep amount }
+type retentionLimits struct{ class, failures, keep, lasting amount }
 
 func usualRetentionLimits() retentionLimits {
 	return retentionLimits{
 		class:    amount{MaxFinished, MaxFinishedBytes},
 		failures: amount{MaxFailed, MaxFailedBytes},
 		keep:     amount{MaxWithKeep, MaxWithKeepBytes},
+		lasting:  amount{MaxKeptFailures, MaxKeptFailureBytes},
 	}
 }
 
@@ -84,6 +87,8 @@ func (r *retentionStore) roomToKeep(o *TaskOptions) Result {
 // retainByOutcome keeps a task that has just become final. l is its entry.
 func (r *retentionStore) retainByOutcome(t *TaskRecord, l listed, at moment) {
 	switch keep := t.timing().Keep; {
+	case r.lasts(t, at.level):
+		r.shelveLasting(t, l, l.at+cmp.Or(keep, Retention))
 	case keep != 0:
 		r.extendKeepOfJob(t)
 		r.shelves.add(shelved{l, l.at + keep, keepShelf})
@@ -106,8 +111,10 @@ func (r *retentionStore) shelveFailure(l listed, queue string, at moment) {
 		if h == nil || h.count == 1 { // an empty shelf would forget its cut
 			return
 		}
-		h.cut = max(h.cut, h.head[0].at)
-		r.unshelve(h.head[0], at)
+		if oldest := h.head[0]; !r.keepIfLasting(oldest, at) {
+			h.cut = max(h.cut, oldest.at)
+			r.unshelve(oldest, at)
+		}
 	}
 }
 
@@ -224,6 +231,9 @@ func (r *retentionStore) expireShelved(most int, at moment) {
 
 // unshelve removes an entry of a shelf with its task or job. It returns false if the next call must remove the rest.
 func (r *retentionStore) unshelve(e shelved, at moment) bool {
+	if r.keepIfLasting(e, at) {
+		return true
+	}
 	if until := r.keepsSetup(&e.listed, at); until != 0 {
 		r.shelves.remove(e)
 		r.shelves.add(shelved{e.listed, until, setupShelf})
@@ -251,7 +261,7 @@ func (r *retentionStore) nextExpiry(at moment) int64 {
 	if r.nextOffShelf(at) != nil {
 		return at.now
 	}
-	if e := r.shelves.first(); e != nil {
+	if e := r.shelves.first(); e != nil && e.until != forever {
 		due = append(due, e.until)
 	}
 	if len(r.kept.byExpiry) > 0 {

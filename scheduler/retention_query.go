@@ -72,7 +72,7 @@ func (r *retentionStore) usages(at moment, loopOutput uint64) (list []LimitUsage
 		}
 	}
 	add("queue_failed", fullest, r.limits.class, true)
-	return list
+	return append(list, r.lastingUsages()...)
 }
 
 // ErrPlace is the error for an invalid position in the list of finished tasks.

@@ -23,6 +23,9 @@ type shelves struct {
 	byExpiry heap.Heap[*shelf]
 	failures amount // of all shelves of failed tasks
 	dirty    []*shelf
+
+	lasting      amount // of all shelves of kept failures
+	destinations int    // number of those shelves
 }
 
 // The names of the shelves.
@@ -32,6 +35,7 @@ const (
 	jobShelf     = "j" // jobs
 	setupShelf   = "s" // see retention_setup.go
 	failureShelf = "f" // parked tasks; the name of their queue follows, unless they are on the shared shelf
+	lastingShelf = "u" // kept failures; their destination follows, see retention_lasting.go
 )
 
 // maxShelves is the number of shelves from which the failed tasks of further queues share one.
@@ -57,6 +61,8 @@ func (a *amount) add(size uint64, by int) {
 func (a amount) plus(b amount) amount { return amount{a.count + b.count, a.bytes + b.bytes} }
 
 func (a amount) exceeds(limit amount) bool { return a.count > limit.count || a.bytes > limit.bytes }
+
+func (a amount) reaches(limit amount) bool { return a.count >= limit.count || a.bytes >= limit.bytes }
 
 // shelf is a shelf that is not empty.
 type shelf struct {
@@ -172,6 +178,10 @@ func (a *shelves) loaded() error {
 		if h.hasFailures() {
 			a.failures = a.failures.plus(h.amount)
 		}
+		if isLastingShelf(h.name) {
+			a.lasting = a.lasting.plus(h.amount)
+			a.destinations++
+		}
 	}
 	a.dirty = nil
 	return nil
@@ -214,6 +224,12 @@ func (a *shelves) count(h *shelf, size uint64, by int) {
 	h.add(size, by)
 	if h.hasFailures() {
 		a.failures.add(size, by)
+	}
+	if isLastingShelf(h.name) {
+		a.lasting.add(size, by)
+		if isFirstOrLast := h.count == uint64(max(by, 0)); isFirstOrLast {
+			a.destinations += by
+		}
 	}
 	if !h.dirty {
 		h.dirty = true
@@ -301,7 +317,7 @@ func (a *shelves) total(name string) amount {
 
 // forFailures returns the name of the shelf for a failed task of a queue.
 func (a *shelves) forFailures(queue string) string {
-	if name := failureShelf + queue; a.byName[name] != nil || len(a.byName) < maxShelves {
+	if name := failureShelf + queue; a.byName[name] != nil || len(a.byName)-a.destinations < maxShelves {
 		return name
 	}
 	return failureShelf

@@ -78,7 +78,12 @@ func checkShelves(s *State) (n int, err error) {
 	s.retention.check(each)
 	each(expiryPrefix, func(key string, b []byte) error {
 		n++
-		if e := mustShelved(key, b); e.size != retainedSize(s, e.key(), e.size) {
+		e := mustShelved(key, b)
+		size := retainedSize(s, e.key(), e.size)
+		if isLastingShelf(e.shelf) {
+			size = s.Task(e.id).lastingBytes(size)
+		}
+		if e.size != size {
 			return fmt.Errorf("the entry %+v has a wrong size", e)
 		}
 		return nil

@@ -319,7 +319,7 @@ func emptyState(rec Records) *State {
 	live := liveWork{tasks: s.tasks, jobs: &s.jobs, unfolded: s.unfolded, folds: s.live.folds,
 		descendants: s.live.descendants, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
-	s.retention.steps = &s.steps
+	s.retention.steps, s.retention.deployments = &s.steps, &s.deployments
 	s.steps.steered = map[string]*stepRecord{}
 	s.gate = groupGate{steps: &s.steps, namespaces: &s.namespaces, latecomers: &s.latecomers, blocked: &s.blocked, live: &s.live}
 	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks, full: &s.full}

@@ -91,10 +91,13 @@ func failuresFrom(origin string) string  { return "go/" + origin + " " }
 func failuresIn(namespace string) string { return "gn/" + namespace + " " }
 
 // listingKeys returns the keys of the records that list a finished task as a message with files, as a
-// failure of its step, and as a failed message. The newest failed message sorts first.
+// failed input, as a failure of its step, and as a failed message. The newest failed message sorts first.
 func (t *TaskRecord) listingKeys() (keys []string) {
 	if k := t.link(); k != nil && k.createdFiles {
 		keys = append(keys, t.createdFilesKey())
+	}
+	if t.State == Failed && t.Options.fingerprint().hasInput() {
+		keys = append(keys, t.failedInputKey())
 	}
 	if t.hasFailedInStep() {
 		keys = append(keys, stepFailureKey(t.link().serial, t.link().sent))

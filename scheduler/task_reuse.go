@@ -40,6 +40,9 @@ type WorkFingerprint struct {
 	Discarded DiscardedFiles
 	// Terms need the level NamedFiles, unless they are zero.
 	Terms ReuseTerms
+	// Input is equal for the tasks of one token that differ at most in their files and resources. It is zero
+	// below the level repairedInputs. See retention_repaired.go.
+	Input [inputHashBytes]byte
 }
 
 // ReuseTerms are further conditions for the reuse of a result.
@@ -74,7 +77,11 @@ func (f *WorkFingerprint) key() chunk.Hash {
 func (f *WorkFingerprint) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
 	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
-	return wire.AppendBool(wire.AppendUint(wire.AppendString(b, f.From), f.Discarded.Count), f.Discarded.More)
+	b = wire.AppendBool(wire.AppendUint(wire.AppendString(b, f.From), f.Discarded.Count), f.Discarded.More)
+	if f.hasInput() {
+		b = wire.AppendBytes(b, f.Input[:])
+	}
+	return b
 }
 
 func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
@@ -83,6 +90,9 @@ func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
 	copy(f.Declared[:], r.Bytes())
 	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
 	f.Discarded = readDiscarded(r)
+	if len(r.Rest()) > 0 {
+		copy(f.Input[:], r.Bytes())
+	}
 	return f
 }
 
@@ -129,6 +139,9 @@ func (c *Submit) CanReuse() bool {
 func (c *Submit) withWholeFingerprint(j *Job, by string, level uint64) *Submit {
 	x, o, f := *c, *c.Options, *c.Options.Fingerprint
 	x.Options, o.Fingerprint = &o, &f
+	if level >= repairedInputs {
+		f.Input = f.inputHash(by)
+	}
 	b := wire.AppendString(wire.AppendString(f.Sum[:len(f.Sum):len(f.Sum)], by), o.Work)
 	b = c.attachmentsIn(j).append(b)
 	b = appendStrings(b, kinds.GrantsIn(o.Needs))

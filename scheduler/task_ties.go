@@ -218,7 +218,7 @@ func (r *retentionStore) keptForObject(t *TaskRecord, at moment) bool {
 	if at.level < wantedFailures {
 		return false
 	}
-	if t.stallsLoop() { // the same holds for a loop
+	if t.stallsLoop() || r.lasts(t, at.level) { // the same holds for a loop, and for an old kept failure without a shelf
 		return true
 	}
 	if r.keptForReply(t) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
 	"farm/api"
@@ -38,63 +37,41 @@ type RetriedAnswers struct {
 // RetryAllCounting is RetryAll, and also adds to the counts while it proceeds.
 func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *RetriedAnswers) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		list, err := c.selectForRetry(ctx, f, counts)
+		if err := caution.CheckAccepted(f.Accept); err != nil {
+			yield("", fmt.Errorf("%w: %w", ErrInvalid, err))
+			return
+		}
+		all := f
+		all.WithoutCautions = false // the plan counts these tasks
+		list, err := c.parked(ctx, all)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		byID := map[string]*parkedTask{}
-		for i := range list {
-			byID[list[i].id] = &list[i]
-		}
-		var retried caution.Tally
-		timers := 0
-		c.changeTasks(ctx, "retry", dependenciesFirst(slices.Clone(list)), func(id string, err error) bool {
-			if t := byID[id]; err == nil {
-				// A retry of this dependent is refused only until its dependency has been retried.
-				retried.Add(slices.DeleteFunc(t.cautions, func(code string) bool { return code == caution.Refused }))
-				if t.heard {
-					counts.Repeated++
-				}
-				if t.keepsStart {
-					timers++
-				}
+		plan := planRetry(list, &f)
+		counts.Final += plan.final
+		timers, goesOn := 0, true
+		c.changeTasks(ctx, "retry", plan.ids, func(id string, err error) bool {
+			if err == nil && plan.chosen[id].heard {
+				counts.Repeated++
 			}
-			return yield(id, err)
+			if err == nil && plan.chosen[id].keepsStart {
+				timers++
+			}
+			goesOn = yield(id, err) && id != ""
+			return goesOn
 		})
-		if retried.Tasks > 0 {
-			remark.Tell(ctx, "retried "+retried.String())
-		}
 		if timers > 0 {
 			remark.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", timers))
 		}
-	}
-}
-
-// selectForRetry returns the tasks that RetryAll retries, and counts the others.
-func (c *Client) selectForRetry(ctx context.Context, f Filter, counts *RetriedAnswers) ([]parkedTask, error) {
-	sparesCautions := f.WithoutCautions
-	f.WithoutCautions = false // the remark counts these tasks
-	all, err := c.parked(ctx, f)
-	if err != nil {
-		return nil, err
-	}
-	var list []parkedTask
-	var leftOut caution.Tally
-	for _, t := range all {
 		switch {
-		case t.final: // the farm would refuse it
-			counts.Final++
-		case sparesCautions && len(t.cautions) > 0:
-			leftOut.Add(t.cautions)
+		case plan.leftOut.Tasks == 0 || !goesOn:
+		case f.WithoutCautions:
+			remark.Tell(ctx, "left out "+plan.leftOut.String())
 		default:
-			list = append(list, t)
+			yield("", &cautionError{plan.leftOut})
 		}
 	}
-	if leftOut.Tasks > 0 {
-		remark.Tell(ctx, "left out "+leftOut.String())
-	}
-	return list, nil
 }
 
 // Detach tells the farm that this client has stopped waiting for the call of a deployed method. The call continues, and its

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/api"
 	"farm/internal/work/caution"
 	"farm/internal/work/remark"
+	"farm/internal/work/source"
 )
 
 // searchWithoutCautions answers a search for Filter.WithoutCautions. Cautions change with the time
@@ -26,6 +28,77 @@ func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) 
 	page.Count = uint64(len(page.Tasks))
 	return page, nil
 }
+
+// retryPlan divides the tasks of a selection.
+type retryPlan struct {
+	ids     []string // of the tasks to retry, in their order
+	chosen  map[string]*parkedTask
+	leftOut caution.Tally
+	final   int // see RetriedAnswers
+
+	filter *Filter
+	newest map[string]*parkedTask // the last submission with each unique key
+}
+
+func planRetry(list []parkedTask, f *Filter) *retryPlan {
+	p := &retryPlan{chosen: map[string]*parkedTask{}, filter: f, newest: map[string]*parkedTask{}}
+	order, byID := dependenciesFirst(list), map[string]*parkedTask{}
+	for i := range list {
+		t := &list[i]
+		byID[t.id] = t
+		if other := p.newest[t.unique]; other == nil || other.submitted <= t.submitted {
+			p.newest[t.unique] = t
+		}
+	}
+	for _, id := range order {
+		t := byID[id]
+		switch codes := p.objections(t); {
+		case t.final: // the farm would refuse it
+			p.final++
+		case len(codes) > 0:
+			p.leftOut.Add(codes)
+		default:
+			p.ids, p.chosen[id] = append(p.ids, id), t
+		}
+	}
+	return p
+}
+
+// objections returns the cautions that keep a task from its retry. Its dependencies must be decided.
+//
+// A client that waits for the last task of a chain sees the failure of an earlier one. The last task has
+// never run, so the cautions of that earlier one decide for both.
+func (p *retryPlan) objections(t *parkedTask) []string {
+	isStrict := p.filter.WithoutCautions
+	if t.source == source.Job && !isStrict { // "farm job retry" repeats them too
+		return nil
+	}
+	isChosen := func(id string) bool { return p.chosen[id] != nil }
+	followsDependency := slices.Contains(t.cautions, caution.Refused) && slices.ContainsFunc(t.after, isChosen)
+	return slices.DeleteFunc(slices.Clone(t.cautions), func(code string) bool {
+		switch {
+		case slices.Contains(p.filter.Accept, code):
+			return true
+		case code == caution.Refused: // nobody can accept it, and the farm's refusal has the reason
+			return followsDependency || !isStrict
+		case code == caution.Seen:
+			return followsDependency && !t.hasRun
+		case code == caution.Unique:
+			return t.keyIsUnused && p.newest[t.unique] == t && !isStrict
+		}
+		return false
+	})
+}
+
+// cautionError ends a retry that has left out tasks.
+type cautionError struct{ leftOut caution.Tally }
+
+func (e *cautionError) Error() string {
+	flags := "--accept " + strings.Join(e.leftOut.Codes(), " or --accept ")
+	return fmt.Sprintf("left out %v\nto retry them despite one kind of caution, add %s (Filter.Accept in Go)", &e.leftOut, flags)
+}
+
+func (*cautionError) Unwrap() error { return ErrConflict }
 
 // remarkOnCautions names the cautions that a task had before its retry. The task can be nil.
 func remarkOnCautions(ctx context.Context, before *api.Task) {

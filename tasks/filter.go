@@ -37,8 +37,12 @@ type Filter struct {
 	// Since and Until limit the end of finished tasks, and the submission of others. Until is
 	// exclusive.
 	Since, Until time.Time
-	// WithoutCautions leaves out the tasks that have Info.Cautions. Use it for RetryAll.
+	// WithoutCautions leaves out the tasks that have Info.Cautions. RetryAll then leaves out
+	// the tasks of jobs and those with unused unique keys too, and yields no error for any of them.
 	WithoutCautions bool
+	// Accept has the codes of the cautions despite which RetryAll retries a task, such as "overtaken".
+	// Other methods ignore it.
+	Accept []string
 }
 
 // wire returns the request for the filter, without its limit and the conditions that need an index.

@@ -13,7 +13,7 @@ import (
 type JobWait struct {
 	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label, arch, grant, folder, level, token,
 	// cpus, memory, resource, lifetime and draining. The others are busy, paused, queue-limit, key-limit, job-limit, disk,
-	// node-memory, turn, condition, deadlock, dependency, backoff, start-time, input and retry. Later versions can add causes.
+	// node-memory, failures, turn, condition, deadlock, dependency, backoff, start-time, input and retry. Later versions can add causes.
 	Cause  string
 	Text   string // for people; it continues "waits for"
 	Remedy string // empty if nobody needs to act, or if Text contains it

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/work/caution"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
 	"farm/tasks/internal/conn"
@@ -53,14 +54,16 @@ func (c *Client) Drop(ctx context.Context, id string) error {
 }
 
 // RetryAll retries all failed tasks that match the filter or, if its State is Cancelled, all
-// cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall. farm cannot know
-// whether the work is still wanted, so look at the tasks first. Filter.WithoutCautions leaves out the
-// tasks with a fact that speaks against their retry.
+// cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall.
 //
-//	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", WithoutCautions: true}) { … }
+// It also leaves out each task with a caution that Filter.Accept lacks, and then ends with ErrConflict.
+// That does not apply to the tasks of jobs, to a unique key that no other task has used since, or to a
+// task that has only failed with a dependency that is retried too.
+//
+//	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", Accept: []string{"late"}}) { … }
 //
 // It yields the ID of each task, with an error if farm refused that task. An element without an ID
-// is another error, and the last element. After an error or a break, call RetryAll again for the
+// is another error, and the last element. After a break or ErrUnavailable, call RetryAll again for the
 // rest.
 func (c *Client) RetryAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	return c.RetryAllCounting(ctx, f, &RetriedAnswers{})
@@ -207,12 +210,16 @@ func (c *Client) changeBatch(ctx context.Context, q *api.ChangeTasks) (refused [
 // parkedTask has the properties of a parked task that decide whether and when it is changed.
 type parkedTask struct {
 	id           string
+	submitted    int64
 	finished     int64
 	order        uint64
 	after        []string
 	heard, final bool // see RetriedAnswers
 	keepsStart   bool // its start time has not come, and a retry waits for it
 	cautions     []string
+	unique       string
+	keyIsUnused  bool // see caution.KeyUnused
+	hasRun       bool
 	source       source.Source
 }
 
@@ -227,7 +234,8 @@ func (c *Client) parked(ctx context.Context, f Filter) ([]parkedTask, error) {
 		from := source.Named(t.GetSource())
 		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(),
 			heard: t.GetHeard(), final: t.GetFinalAnswer(), source: from, keepsStart: isEarly(t) && from.KeepsStart(),
-			cautions: t.GetCautions().GetCodes()})
+			cautions: t.GetCautions().GetCodes(), submitted: t.GetSubmitted(), hasRun: t.GetAttempt() > 0,
+			unique: t.GetUnique(), keyIsUnused: t.GetCautions().GetKeySince() == caution.KeyUnused})
 		return true
 	})
 	slices.Reverse(list)
@@ -240,6 +248,7 @@ func dependenciesFirst(list []parkedTask) (ids []string) {
 	slices.SortStableFunc(list, func(a, b parkedTask) int {
 		return cmp.Or(cmp.Compare(a.finished, b.finished), cmp.Compare(a.order, b.order))
 	})
+	sortMessages(list)
 	pending := map[string][]string{}
 	for _, t := range list {
 		if len(t.after) == 0 {
@@ -262,4 +271,20 @@ func dependenciesFirst(list []parkedTask) (ids []string) {
 		add(t.id)
 	}
 	return ids
+}
+
+// sortMessages puts the messages in a list into the order in which they were sent. A message that has
+// failed a second time has ended after its successors, but must not follow them.
+func sortMessages(list []parkedTask) {
+	var places []int
+	var messages []parkedTask
+	for i, t := range list {
+		if t.source == source.Message || t.source == source.Request {
+			places, messages = append(places, i), append(messages, t)
+		}
+	}
+	slices.SortStableFunc(messages, func(a, b parkedTask) int { return cmp.Compare(a.submitted, b.submitted) })
+	for i, place := range places {
+		list[place] = messages[i]
+	}
 }

@@ -111,7 +111,8 @@ func ExampleClient_RetryAll() {
 	_, err := ship.With(tasks.Task{ID: "order-1"}).Call(ctx, c, 1)
 	fmt.Println(err)
 	paid = true
-	for id, err := range c.RetryAll(ctx, tasks.Filter{}) {
+	// The caller has seen the failure, and the handler has forbidden further attempts.
+	for id, err := range c.RetryAll(ctx, tasks.Filter{Accept: []string{"seen", "no-retry"}}) {
 		fmt.Println("again:", id, err)
 	}
 	fmt.Println(ship.Result(ctx, c, "order-1"))

@@ -368,7 +368,7 @@ func parked() feature {
 			f.must(f.Namespace("parked").Set(f.ctx, "bad", false))
 		},
 		during: func(f *farm) {
-			for id, err := range f.RetryAll(f.ctx, tasks.Filter{Namespace: "parked"}) {
+			for id, err := range f.RetryAll(f.ctx, tasks.Filter{Namespace: "parked", Accept: []string{"seen"}}) {
 				f.must(err)
 				if !slices.Contains(failed, id) {
 					f.t.Errorf("task %s was retried, but does not match the filter", id)

@@ -156,16 +156,23 @@ func (o *operator) checkRemovedFailures(list []*expectedTask) {
 }
 
 // checkWeeksLater lets the retention period pass. Each failed timer or reply that an object wants must
-// still be a problem.
+// still be a problem, and at the newest level so must each other unheard message of an object.
 func (o *operator) checkWeeksLater() {
 	if len(o.calls) == 0 {
 		return
 	}
+	before := o.inState("unheard")
 	for range 2 {
 		o.state.Advance(o.state.Clock + 2*scheduler.Retention)
 	}
 	o.checkOwed(o.problems())
 	unheard := o.inState("unheard")
+	for _, k := range before {
+		isMessage := k.call != nil && k.call.sender != "" && !k.call.isTied()
+		if isMessage && o.state.Level == scheduler.NewestLevel && !slices.Contains(unheard, k) {
+			o.w.fail("unseen", "weeks later the failed message %s is no problem any more", k.id)
+		}
+	}
 	for _, k := range o.calls {
 		if !k.call.isTied() || k.final != scheduler.Failed {
 			continue

@@ -38,7 +38,8 @@ func (s tillShop) finalAnswers() {
 
 	s.farm("task", "retry", "--all", "--state", "unheard").check(s.T, 0, "sender/1\n", "farm: retried 1 task\n")
 	s.wantBalance("till-a", 1000)
-	s.farm("task", "retry", "--all").has(s.T, 0, "retried 2 tasks with cautions", "2 seen", "left out 3 calls with a final answer")
+	s.farm("task", "retry", "--all").has(s.T, exitRefused, "left out 2 tasks with cautions", "2 seen", "--accept seen")
+	s.farm("task", "retry", "--all", "--accept", "seen").has(s.T, 0, "left out 3 calls with a final answer")
 	s.wantBalance("till-a", 997)
 	front.post(pay, "declined", input, http.StatusCreated, "insufficient funds")
 	s.farm("task", "remove", "--all", "--state", "unconfirmed").has(s.T, 0, "removed 2 tasks")

@@ -32,7 +32,10 @@ func TestRetryWithoutCautions(t *testing.T) {
 	if spared.out != "plain\n" {
 		t.Errorf("the command has retried %q", spared.out)
 	}
-	run("task retry --all").has(t, 0, "retried 2 tasks with cautions", "1 seen:", "1 unique:", "1 once:")
+	run("task retry --all").has(t, exitRefused, "retried 0 tasks", "left out 2 tasks with cautions", "add --accept once or --accept seen")
+	run("task retry --all --accept typo").has(t, exitUsage, "use one of")
+	run("task retry --all --accept once").has(t, exitRefused, "retried 1 task\n", "add --accept seen")
+	run("task retry --all --accept seen").check(t, 0, "seen\n", "farm: retried 1 task\n")
 }
 
 func TestCautionsTellWhatHasHappened(t *testing.T) {

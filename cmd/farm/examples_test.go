@@ -90,7 +90,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 			// The fake farm has neither loops, purges, a search, nor programs and commands.
 			purges := path == "task remove" && slices.Contains(args, "--force")
 			needsLoop := slices.Contains(args, "--rounds")
-			needsSearch := slices.Contains(args, "--without-cautions") || line == "farm logs night"
+			needsSearch := line == "farm logs night"
 			needsProcess := strings.Contains(line, " ./") || strings.Contains(line, " -- ")
 			if purges || needsLoop || needsSearch || needsProcess || slices.Contains(readOnly, path) {
 				readExample(t, path, line, args)

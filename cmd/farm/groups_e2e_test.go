@@ -28,7 +28,7 @@ var groupUses = []groupUse{
 	{"task cancel --ns c{0..1}", 0, "cancelled 2 tasks"},
 	{"task cancel --ns *", 0, "cancelled 2 tasks"},
 	{"task remove --ns c0,o*", 0, "removed 2 tasks"},
-	{"task retry --ns c?", 0, "retried 2 tasks"},
+	{"task retry --accept seen,no-namespace --ns c?", 0, "retried 2 tasks"},
 	{"task cancel --ns c0,", exitUsage, "empty name"},
 	{"set c{0..2} n 1", 0, ""},
 	{"exec c0,c1 n++", 0, ""},

@@ -100,6 +100,8 @@ var limitTables = []struct {
 		{"size of the finished tasks of one class", "scheduler.MaxFinishedBytes", "bytes"},
 		{"failed tasks of all queues", "scheduler.MaxFailed", "number"},
 		{"size of the failed tasks of all queues", "scheduler.MaxFailedBytes", "bytes"},
+		{"[kept failures](retention.md#kept-failures) of one destination", "scheduler.MaxKeptFailures", "number"},
+		{"size of the kept failures of one destination", "scheduler.MaxKeptFailureBytes", "bytes"},
 		{"finished tasks with `--keep` from which farm refuses further ones", "scheduler.MaxWithKeep", "number"},
 		{"size of these tasks", "scheduler.MaxWithKeepBytes", "bytes"},
 	}},

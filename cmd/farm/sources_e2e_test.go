@@ -46,7 +46,7 @@ func (s tillShop) wantHearings(since time.Time, want map[string]string) {
 	for id, hearing := range want {
 		s.equal("task "+id, got[id], hearing)
 	}
-	retry := s.farm("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard")
+	retry := s.farm("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard", "--accept", "overtaken")
 	retry.has(s.T, 0)
 	s.equal("retried tasks", slices.Sorted(strings.FieldsSeq(retry.out)), slices.Sorted(slices.Values(unheard)))
 	for _, id := range unheard {

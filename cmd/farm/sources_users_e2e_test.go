@@ -77,7 +77,7 @@ func (u commandUser) retry(id string) bool {
 }
 
 func (u commandUser) retryUnheard(since time.Time) []string {
-	return u.words("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard")
+	return u.words("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard", "--accept", "no-namespace")
 }
 
 type libraryUser struct{ shop tillShop }
@@ -133,7 +133,7 @@ func (u libraryUser) retry(id string) bool {
 }
 
 func (u libraryUser) retryUnheard(since time.Time) (ids []string) {
-	for id, err := range u.shop.client.RetryAll(u.shop.Context(), tasks.Filter{Since: since, State: tasks.Unheard}) {
+	for id, err := range u.shop.client.RetryAll(u.shop.Context(), tasks.Filter{Since: since, State: tasks.Unheard, Accept: []string{"no-namespace"}}) {
 		u.shop.must(err)
 		ids = append(ids, id)
 	}

@@ -96,7 +96,7 @@ func TestTimesOnARealFarm(t *testing.T) {
 	end(anyway)
 
 	// The retry includes all failed tasks. A task follows those on which it depends.
-	r := run("task", "retry", "--all")
+	r := run("task", "retry", "--all", "--accept", "seen,late")
 	ids := strings.Fields(r.out)
 	if r.code != 0 || !slices.Contains(ids, overdue) || slices.Index(ids, never) < slices.Index(ids, overdue) {
 		t.Errorf("retry of all that failed: %+v", r)

@@ -71,8 +71,14 @@ func Cautions(s *scheduler.State, t *scheduler.TaskRecord, now int64) *api.Cauti
 	if forbidsRetry(t) {
 		c.Codes = append(c.Codes, caution.NoRetry)
 	}
-	if hasSucceeded, isKnown := s.KeyHasSucceeded(t); isKnown {
-		c.KeySince = caution.KeySince(hasSucceeded)
+	switch hasSucceeded, isKnown := s.KeyHasSucceeded(t); {
+	case !isKnown:
+	case hasSucceeded:
+		c.KeySince = caution.KeySucceeded
+	case slices.Contains([]string{"", t.ID}, s.UniqueHolder(t.Options.Unique.Key)):
+		c.KeySince = caution.KeyUnused
+	default:
+		c.KeySince = caution.KeyHeld
 	}
 	return c
 }

@@ -1,5 +1,6 @@
 // Package caution has the codes and the texts of the facts that speak against the retry of a failed
-// or cancelled task. scheduler.State.Cautions and apiconv.Cautions derive them. None of them changes what a retry does.
+// or cancelled task. scheduler.State.Cautions and apiconv.Cautions derive them. The retry of a selection
+// leaves such tasks out, see tasks.Client.RetryAll.
 package caution
 
 import (
@@ -34,19 +35,34 @@ var texts = map[string]string{
 	Refused:     "farm refuses to retry it",
 }
 
+// Acceptable returns the codes that the retry of a selection can accept, sorted.
+func Acceptable() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(texts)), func(code string) bool { return code == Refused })
+}
+
+// CheckAccepted returns an error unless each code is Acceptable.
+func CheckAccepted(codes []string) error {
+	for _, code := range codes {
+		if !slices.Contains(Acceptable(), code) {
+			return fmt.Errorf("a retry cannot accept the caution %.40q: use one of %s", code, strings.Join(Acceptable(), ", "))
+		}
+	}
+	return nil
+}
+
 // Details has the facts that belong to some codes. Each can be empty.
 type Details struct {
 	Refusal  string // the reason for Refused
-	KeySince string // a result of KeySince, for Unique
+	KeySince string // KeyUnused, KeySucceeded or KeyHeld, for Unique
 }
 
-// KeySince returns the clause that says whether the unique key of a failed task has succeeded since.
-func KeySince(hasSucceeded bool) string {
-	if hasSucceeded {
-		return "a task with that key has succeeded since"
-	}
-	return "no task with that key has succeeded since"
-}
+// These clauses say what has become of the unique key of a failed task. Clients compare them, so they
+// never change.
+const (
+	KeyUnused    = "no task with that key has succeeded since"
+	KeySucceeded = "a task with that key has succeeded since"
+	KeyHeld      = "another task holds that key"
+)
 
 // Text returns the clause about one task for a code. An unknown code of a later release is its own text.
 func Text(code string, d Details) string {
@@ -82,13 +98,16 @@ func (t *Tally) Add(codes []string) {
 	}
 }
 
+// Codes returns the codes that have occurred, sorted.
+func (t *Tally) Codes() []string { return slices.Sorted(maps.Keys(t.byCode)) }
+
 // String returns a text such as "2 tasks with cautions", and below it a line for each code.
 func (t *Tally) String() string {
 	lines := []string{fmt.Sprintf("%d tasks with cautions:", t.Tasks)}
 	if t.Tasks == 1 {
 		lines[0] = "1 task with cautions:"
 	}
-	for _, code := range slices.Sorted(maps.Keys(t.byCode)) {
+	for _, code := range t.Codes() {
 		lines = append(lines, fmt.Sprintf("  %d %s: %s", t.byCode[code], code, Text(code, Details{})))
 	}
 	return strings.Join(lines, "\n")

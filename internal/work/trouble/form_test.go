@@ -32,6 +32,11 @@ func withWorker(w *api.WorkerInfo, change func(*Facts)) func(*Facts) {
 // entry in one of them.
 var furtherProblems = []func(*Facts){
 	func(f *Facts) { f.Paused = true },
+	func(f *Facts) {
+		f.Limits = []*api.LimitUsage{{Name: "kept_failures", Object: "ns=bob", Used: 9, Max: 10},
+			{Name: "kept_failure_bytes", Object: "method=Mail.Send ns=mail-*", Used: 10, Max: 10}}
+	},
+	func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Waiting[0].Cause = true, "failures" },
 	func(f *Facts) { f.Status.Level, f.LargestLoops = 10, []*api.Step{{Id: "film", FileBytes: 9 << 20}} },
 	func(f *Facts) {
 		f.LargestLoops = slices.Repeat([]*api.Step{{Id: "film", FileBytes: 9 << 20}}, NamedLoops)
@@ -212,6 +217,15 @@ func TestFailedTasks(t *testing.T) {
 	} {
 		if found := Find(Facts{Overview: o}); len(found) != 1 || found[0].Message+". "+found[0].Remedy != want {
 			t.Errorf("got %v, want %s", found, want)
+		}
+	}
+}
+
+func TestKeptFailures(t *testing.T) {
+	for destination, flags := range map[string]string{"method=Mail.Send ns=mail-*": " --method 'Mail.Send' --ns 'mail-*'", "ns=*": ""} {
+		found := Find(Facts{Limits: []*api.LimitUsage{{Name: "kept_failures", Object: destination, Used: 5, Max: 5}}})
+		if len(found) != 1 || !strings.Contains(found[0].Message, "held back") || found[0].Remedy != "See: farm task list --state failed"+flags {
+			t.Errorf("%s has the problems %v", destination, found)
 		}
 	}
 }

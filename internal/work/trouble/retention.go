@@ -4,8 +4,33 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
+
+	"farm/api"
 )
+
+// keptFailureUnits has the units of the limits of kept failures, by the names of these limits.
+var keptFailureUnits = map[string]string{"kept_failures": "failed tasks", "kept_failure_bytes": "bytes of failed tasks"}
+
+// keptFailures adds a problem if a destination of messages, timers or subtasks nears its limit of failed
+// ones. The object of that limit has the conditions that select them, as in "method=Mail.Send ns=mail-*".
+func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
+	list := listFailed
+	for condition := range strings.FieldsSeq(l.Object) {
+		if flag, value, _ := strings.Cut(condition, "="); value != "*" { // several destinations share that limit
+			list += fmt.Sprintf(" --%s '%s'", flag, value)
+		}
+	}
+	subject := l.Name + " of " + l.Object
+	switch {
+	case l.Used >= l.Max:
+		f.add(Limit, subject, see(list), "%s has %d %s, and its limit is %d, so work that sends more is held back until their retry or removal",
+			l.Object, l.Used, unit, l.Max)
+	case Near(l.Used, l.Max):
+		f.add(Limit, subject, see(list), "%s has %d %s, and at %d farm holds back the work that sends more", l.Object, l.Used, unit, l.Max)
+	}
+}
 
 // lostFailures adds a problem for each queue that has lost failed tasks which should still be there.
 func (f *finder) lostFailures() {

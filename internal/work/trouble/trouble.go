@@ -194,6 +194,8 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 	for _, l := range list {
 		if l.Name == memoryLimit {
 			f.memory(l)
+		} else if unit, isKept := keptFailureUnits[l.Name]; isKept {
+			f.keptFailures(l, unit)
 		} else if name := l.Name + owner; Near(l.Used, l.Max) {
 			if l.Object != "" {
 				name += " of " + l.Object

@@ -38,6 +38,8 @@ func (f *finder) waitingTasks() {
 			continue
 		case cause == waiting.NodeMemory:
 			r = see("farm queue list")
+		case cause == waiting.Failures:
+			r = f.seeFailed(source.Unheard)
 		case g.Held:
 			r = see("farm job list")
 		case paused[g.Queue]:

@@ -38,6 +38,7 @@ const (
 	Held       Cause = "held" // a local farm holds the job of an earlier command
 	Disk       Cause = "disk"
 	NodeMemory Cause = "node-memory" // the nodes have no memory for its subtasks or new namespaces
+	Failures   Cause = "failures"    // it submits work of which the farm keeps too many failures
 	Turn       Cause = "turn"        // other tasks are before it in its namespace
 	Condition  Cause = "condition"
 	Deadlock   Cause = "deadlock"
@@ -50,6 +51,9 @@ const (
 
 // FreeMemory is the remedy for NodeMemory.
 const FreeMemory = "shrink the largest backlog, or give the nodes more memory: the tasks then continue by themselves"
+
+// Repair is the remedy for Failures.
+const Repair = `"farm status" names the failed tasks: after their retry or removal, the waiting tasks continue by themselves`
 
 // Unpause is the remedy for FarmPaused.
 const Unpause = `an administrator ends the pause with "farm restore --unpause"`

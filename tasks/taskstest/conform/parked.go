@@ -81,7 +81,7 @@ func testParked(t *testing.T, s *suite) {
 		t.Errorf("dropped: %v", err)
 	}
 	mended.Store(true)
-	if got := ids(t, s.RetryAll(t.Context(), tasks.Filter{Queue: q})); !sameIDs(got, idsOf(list)) {
+	if got := ids(t, s.RetryAll(t.Context(), tasks.Filter{Queue: q, Accept: []string{"seen"}})); !sameIDs(got, idsOf(list)) {
 		t.Errorf("retried %q", got)
 	}
 	for _, h := range list {

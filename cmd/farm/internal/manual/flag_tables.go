@@ -54,7 +54,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"deploy", "Connection", "addr timeout"},
 
 	{"task remove", "Succeeded tasks", "force"},
-	{taskFilters, "Selection by state", "all state without-cautions cause error waiting worker since until"},
+	{taskFilters, "Selection by state", "all state accept without-cautions cause error waiting worker since until"},
 	{taskFilters, "Selection by origin", "job queue key ns handler method source label parent by"},
 
 	{"dev", "Nodes", "n dir open log-store kill-every"},

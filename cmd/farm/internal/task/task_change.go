@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/work/caution"
 	"farm/internal/work/source"
 	"farm/tasks"
 )
@@ -40,13 +41,17 @@ func (a *actions) taskRetryCommand() *cli.Command {
 			"It also ends the wait for a change of a namespace. " +
 			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once. " +
 			"The ID of a stopped or failed loop continues it with its own code and options.\n\n" +
-			"--state unheard selects the failed tasks without those whose clients may know of the failure. " +
-			"For any other failed task, check first whether its client has repeated the work: the command warns, but retries it. " +
-			"No selection retries a call of a token with the role call.\n\n" +
-			"Look first: \"farm task list --state failed\" shows the cautions of each task, which are the facts that speak against its retry. " +
-			"The command counts them on standard error. A task without a caution is not proven safe to repeat.",
+			"A selection leaves out the tasks with cautions, which are the facts that speak against a retry, and then exits with 4. " +
+			"\"farm task list --state failed\" shows them, and --accept accepts one kind. The tasks of jobs are not left out, nor are unique keys " +
+			"that nobody has used since. No selection retries a call of a token with the role call. A task that you name by its ID runs despite its cautions.",
 		filterFlags: func(f *tasks.Filter) []cli.Flag {
-			return []cli.Flag{&cli.BoolFlag{Name: "without-cautions", Usage: "leave out the selected tasks that have a caution", Destination: &f.WithoutCautions}}
+			accept := cmdline.ListFlag("accept", "also retry the selected tasks with this `CAUTION`: "+strings.Join(caution.Acceptable(), ", ")+"; may be repeated",
+				func(codes []string) error {
+					f.Accept = codes
+					return caution.CheckAccepted(codes)
+				})
+			const without = "leave out each selected task that has any caution, and exit with 0"
+			return []cli.Flag{accept, &cli.BoolFlag{Name: "without-cautions", Usage: without, Destination: &f.WithoutCautions}}
 		},
 		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: a.retryLoop, inOrder: true})
 }
@@ -131,6 +136,8 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 				return cmdline.UsageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
 			case !many && f.State != "":
 				return cmdline.UsageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
+			case !many && len(f.Accept) > 0:
+				return cmdline.UsageErrorf("%s: --accept needs --all or another flag that selects tasks; an ID accepts all cautions of its task", verb)
 			case !many && f.WithoutCautions:
 				return cmdline.UsageErrorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
 			}
