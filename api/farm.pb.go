@@ -357,7 +357,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214, 0}
+	return file_farm_proto_rawDescGZIP(), []int{215, 0}
 }
 
 type Calls struct {
@@ -3464,7 +3464,7 @@ type Schedule struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                      // 1 to 64 bytes
 	Spec          string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`                      // five fields as in cron, a name such as "@hourly", or an interval such as "@every 90s"
 	Zone          string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`                      // time zone of spec, such as "Europe/Berlin"; empty: UTC
-	CatchUp       string                 `protobuf:"bytes,4,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"` // how many missed times to make up for: "none", "one" or "all"
+	CatchUp       string                 `protobuf:"bytes,4,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"` // how many missed times to make up for: "none", "one" or "all"; empty: as before, or "one"
 	Task          *Submit                `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`                      // task to submit; its ID is derived from the schedule's name and the time
 	Paused        bool                   `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
 	Created       int64                  `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
@@ -3475,8 +3475,8 @@ type Schedule struct {
 	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                                 // reason why the last task could not be submitted; empty if it was
 	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                                          // token that put the schedule, and whose rights its tasks have
 	TokenExpires  int64                  `protobuf:"varint,181,opt,name=token_expires,json=tokenExpires,proto3" json:"token_expires,omitempty"` // time at which that token expires and the schedule stops; 0: never
-	Skipped       uint64                 `protobuf:"varint,182,opt,name=skipped,proto3" json:"skipped,omitempty"`                               // number of times at which another task had the unique key
-	LastSkip      string                 `protobuf:"bytes,183,opt,name=last_skip,json=lastSkip,proto3" json:"last_skip,omitempty"`              // problem at the newest of these times
+	Skipped       uint64                 `protobuf:"varint,182,opt,name=skipped,proto3" json:"skipped,omitempty"`                               // number of times that got no task
+	LastSkip      string                 `protobuf:"bytes,183,opt,name=last_skip,json=lastSkip,proto3" json:"last_skip,omitempty"`              // reason for the newest of these times
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5813,7 +5813,7 @@ type DropNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Cancel        bool                   `protobuf:"varint,125,opt,name=cancel,proto3" json:"cancel,omitempty"` // also cancel its timers, and the messages that its methods have sent to it
+	Cancel        bool                   `protobuf:"varint,125,opt,name=cancel,proto3" json:"cancel,omitempty"` // also cancel the timers that others have set for it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6059,7 +6059,8 @@ type ImportNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Items         []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"` // their versions are ignored
+	Items         []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`   // their versions are ignored
+	Timers        []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit; needs feature level 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6115,6 +6116,90 @@ func (x *ImportNamespace) GetItems() []*Item {
 	return nil
 }
 
+func (x *ImportNamespace) GetTimers() []*RestoredTimer {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+// RestoredTimer is a timer, or a waiting message of a namespace to itself, from a backup.
+type RestoredTimer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          *Submit                `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`        // without a start time if it has become due since the backup
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`        // of a named timer
+	Subtask       bool                   `protobuf:"varint,3,opt,name=subtask,proto3" json:"subtask,omitempty"` // a task has submitted it
+	Own           bool                   `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`         // that task has run in the same namespace
+	By            string                 `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`            // its token; counts only if an administrator asks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoredTimer) Reset() {
+	*x = RestoredTimer{}
+	mi := &file_farm_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoredTimer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoredTimer) ProtoMessage() {}
+
+func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoredTimer.ProtoReflect.Descriptor instead.
+func (*RestoredTimer) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *RestoredTimer) GetTask() *Submit {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *RestoredTimer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RestoredTimer) GetSubtask() bool {
+	if x != nil {
+		return x.Subtask
+	}
+	return false
+}
+
+func (x *RestoredTimer) GetOwn() bool {
+	if x != nil {
+		return x.Own
+	}
+	return false
+}
+
+func (x *RestoredTimer) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 // CheckCode asks for the mistakes in the cell of a job that is about to start. It runs nothing, and changes nothing.
 type CheckCode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6128,7 +6213,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6140,7 +6225,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6153,7 +6238,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -6195,7 +6280,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6207,7 +6292,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6220,7 +6305,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -6252,7 +6337,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6264,7 +6349,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6277,7 +6362,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Finding) GetCode() string {
@@ -6333,7 +6418,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6345,7 +6430,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6358,7 +6443,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6414,7 +6499,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6511,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6524,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6589,7 +6674,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6601,7 +6686,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6614,7 +6699,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6664,7 +6749,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6676,7 +6761,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6689,7 +6774,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FileID) GetPath() string {
@@ -6724,7 +6809,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6736,7 +6821,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6749,7 +6834,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SealJob) GetId() string {
@@ -6784,7 +6869,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6796,7 +6881,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6809,7 +6894,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetJob) GetId() string {
@@ -6852,7 +6937,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6864,7 +6949,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6877,7 +6962,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6933,7 +7018,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6945,7 +7030,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6958,7 +7043,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6987,7 +7072,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6999,7 +7084,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7012,7 +7097,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7047,7 +7132,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7059,7 +7144,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7072,7 +7157,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7136,7 +7221,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7148,7 +7233,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7161,7 +7246,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7197,7 +7282,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7209,7 +7294,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7222,7 +7307,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7251,7 +7336,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7263,7 +7348,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7276,7 +7361,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7310,7 +7395,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7322,7 +7407,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7335,7 +7420,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7363,7 +7448,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7375,7 +7460,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7388,7 +7473,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7416,7 +7501,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7428,7 +7513,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7441,7 +7526,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7552,7 +7637,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7564,7 +7649,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7577,7 +7662,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Task) GetId() string {
@@ -8161,7 +8246,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8173,7 +8258,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8186,7 +8271,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8244,7 +8329,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8256,7 +8341,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8269,7 +8354,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8339,7 +8424,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8351,7 +8436,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8364,7 +8449,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8569,7 +8654,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8666,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +8679,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -8636,7 +8721,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8648,7 +8733,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8661,7 +8746,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8689,7 +8774,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8701,7 +8786,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8714,7 +8799,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8752,7 +8837,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8764,7 +8849,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8777,7 +8862,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Failure) GetTask() string {
@@ -8838,7 +8923,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8850,7 +8935,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8863,7 +8948,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -8919,7 +9004,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8931,7 +9016,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8944,7 +9029,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8983,7 +9068,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8995,7 +9080,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9008,7 +9093,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9092,7 +9177,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9104,7 +9189,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9117,7 +9202,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9152,7 +9237,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9164,7 +9249,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9177,7 +9262,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9253,7 +9338,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9265,7 +9350,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9278,7 +9363,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9298,7 +9383,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9310,7 +9395,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9323,7 +9408,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9354,7 +9439,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9366,7 +9451,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9379,7 +9464,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9432,7 +9517,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9444,7 +9529,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9457,7 +9542,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 type Overview struct {
@@ -9487,7 +9572,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9499,7 +9584,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9512,7 +9597,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -9662,7 +9747,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9674,7 +9759,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9687,7 +9772,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -9795,7 +9880,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9807,7 +9892,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9820,7 +9905,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -9882,7 +9967,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9894,7 +9979,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9907,7 +9992,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -9988,7 +10073,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10000,7 +10085,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10013,7 +10098,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10070,7 +10155,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10082,7 +10167,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10095,7 +10180,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10147,7 +10232,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10159,7 +10244,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10172,7 +10257,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10275,7 +10360,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10287,7 +10372,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10300,7 +10385,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10322,7 +10407,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10334,7 +10419,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10347,7 +10432,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10387,7 +10472,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +10484,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +10497,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10431,7 +10516,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10443,7 +10528,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10456,7 +10541,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10478,7 +10563,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10490,7 +10575,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10503,7 +10588,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10545,7 +10630,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10557,7 +10642,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10570,7 +10655,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ItemChange) GetName() string {
@@ -10612,7 +10697,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10624,7 +10709,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10637,7 +10722,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -10694,7 +10779,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10706,7 +10791,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10719,7 +10804,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10788,7 +10873,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10800,7 +10885,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10813,7 +10898,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -10851,7 +10936,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10863,7 +10948,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10876,7 +10961,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Namespace) GetName() string {
@@ -10982,7 +11067,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10994,7 +11079,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11007,7 +11092,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11045,7 +11130,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11057,7 +11142,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11070,7 +11155,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11131,7 +11216,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11143,7 +11228,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11156,7 +11241,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11218,7 +11303,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11230,7 +11315,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11243,7 +11328,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -11328,7 +11413,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11340,7 +11425,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11353,7 +11438,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11395,7 +11480,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11407,7 +11492,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11420,7 +11505,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Declaration) GetName() string {
@@ -11509,7 +11594,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11521,7 +11606,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11534,7 +11619,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Job) GetId() string {
@@ -11922,7 +12007,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11934,7 +12019,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11947,7 +12032,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12006,7 +12091,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12018,7 +12103,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12031,7 +12116,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12135,7 +12220,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12147,7 +12232,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12160,7 +12245,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12229,7 +12314,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12241,7 +12326,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12254,7 +12339,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -12274,7 +12359,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12286,7 +12371,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12299,7 +12384,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -12346,7 +12431,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12358,7 +12443,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12371,7 +12456,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Status) GetLeader() string {
@@ -12534,7 +12619,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12546,7 +12631,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12559,7 +12644,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -12600,7 +12685,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12612,7 +12697,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12625,7 +12710,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -12654,7 +12739,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12666,7 +12751,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12679,7 +12764,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -12718,7 +12803,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12730,7 +12815,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12743,7 +12828,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Problem) GetKind() string {
@@ -12800,7 +12885,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12812,7 +12897,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12825,7 +12910,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -12866,7 +12951,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12878,7 +12963,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12891,7 +12976,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -12910,7 +12995,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12922,7 +13007,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12935,7 +13020,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 type NodeInfo struct {
@@ -12983,7 +13068,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12995,7 +13080,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13008,7 +13093,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13256,7 +13341,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13268,7 +13353,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13281,7 +13366,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13333,7 +13418,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13345,7 +13430,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13358,7 +13443,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13411,7 +13496,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13423,7 +13508,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13436,7 +13521,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 type FenceRequest struct {
@@ -13448,7 +13533,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13460,7 +13545,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13473,7 +13558,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13492,7 +13577,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13504,7 +13589,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13517,7 +13602,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13535,7 +13620,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13547,7 +13632,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13560,7 +13645,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 type TidyReply struct {
@@ -13571,7 +13656,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13583,7 +13668,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13596,7 +13681,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -13611,7 +13696,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13623,7 +13708,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13636,7 +13721,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13681,7 +13766,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13693,7 +13778,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13706,7 +13791,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -13842,7 +13927,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13854,7 +13939,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13867,7 +13952,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SetAside) GetWork() string {
@@ -13916,7 +14001,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13928,7 +14013,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13941,7 +14026,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13980,7 +14065,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13992,7 +14077,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14005,7 +14090,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14092,7 +14177,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14104,7 +14189,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14117,7 +14202,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Output) GetTask() string {
@@ -14168,7 +14253,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14180,7 +14265,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14193,7 +14278,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Progress) GetTask() string {
@@ -14256,7 +14341,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14268,7 +14353,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14281,7 +14366,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14401,7 +14486,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14413,7 +14498,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14426,7 +14511,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -14454,7 +14539,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14466,7 +14551,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14479,7 +14564,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -14518,7 +14603,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14530,7 +14615,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14543,7 +14628,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14631,7 +14716,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14643,7 +14728,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14656,7 +14741,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14713,7 +14798,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14725,7 +14810,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14738,7 +14823,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14774,7 +14859,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14786,7 +14871,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14799,7 +14884,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -14832,7 +14917,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14844,7 +14929,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14857,7 +14942,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14899,7 +14984,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14911,7 +14996,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14924,7 +15009,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15065,7 +15150,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15077,7 +15162,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15090,7 +15175,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15125,7 +15210,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15137,7 +15222,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15150,7 +15235,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15175,7 +15260,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15187,7 +15272,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15200,7 +15285,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 type Location struct {
@@ -15216,7 +15301,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15228,7 +15313,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15241,7 +15326,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Location) GetCluster() string {
@@ -15289,7 +15374,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15301,7 +15386,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15314,7 +15399,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15338,7 +15423,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15350,7 +15435,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15363,7 +15448,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15441,7 +15526,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15453,7 +15538,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15466,7 +15551,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Complete) GetTask() string {
@@ -15715,7 +15800,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15727,7 +15812,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15740,7 +15825,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15797,7 +15882,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15809,7 +15894,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15822,7 +15907,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Item) GetKey() string {
@@ -15864,7 +15949,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15876,7 +15961,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15889,7 +15974,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -15923,7 +16008,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15935,7 +16020,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15948,7 +16033,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15997,7 +16082,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16009,7 +16094,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16022,7 +16107,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Executable) GetArch() string {
@@ -16050,7 +16135,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16062,7 +16147,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16075,7 +16160,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16110,7 +16195,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16122,7 +16207,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16135,7 +16220,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16171,7 +16256,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16183,7 +16268,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16196,7 +16281,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16237,7 +16322,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16249,7 +16334,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16262,7 +16347,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16290,7 +16375,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16302,7 +16387,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16315,7 +16400,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16351,7 +16436,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16363,7 +16448,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16376,7 +16461,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16417,7 +16502,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16429,7 +16514,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16442,7 +16527,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16476,7 +16561,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16488,7 +16573,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16501,7 +16586,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16724,7 +16809,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16736,7 +16821,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16749,7 +16834,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -16850,7 +16935,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16862,7 +16947,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16875,7 +16960,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Assign) GetTask() string {
@@ -17290,7 +17375,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17302,7 +17387,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17315,7 +17400,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17424,7 +17509,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17436,7 +17521,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17449,7 +17534,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Dependency) GetTask() string {
@@ -17506,7 +17591,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17518,7 +17603,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17531,7 +17616,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -17566,7 +17651,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17578,7 +17663,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17591,7 +17676,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *TimerChange) GetName() string {
@@ -17620,7 +17705,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17632,7 +17717,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17645,7 +17730,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17676,7 +17761,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17688,7 +17773,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17701,7 +17786,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17741,7 +17826,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17753,7 +17838,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17766,7 +17851,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Shared) GetOwn() string {
@@ -17815,7 +17900,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17827,7 +17912,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17840,7 +17925,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -17869,7 +17954,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17881,7 +17966,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17894,7 +17979,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -17930,7 +18015,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17942,7 +18027,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17955,7 +18040,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17992,7 +18077,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18004,7 +18089,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18017,7 +18102,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18065,7 +18150,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18077,7 +18162,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18090,7 +18175,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Commit) GetId() string {
@@ -18139,7 +18224,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18151,7 +18236,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18164,7 +18249,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -18216,7 +18301,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18228,7 +18313,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18241,7 +18326,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18290,7 +18375,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18302,7 +18387,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18315,7 +18400,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18343,7 +18428,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18355,7 +18440,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18368,7 +18453,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18401,7 +18486,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18413,7 +18498,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18426,7 +18511,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18485,7 +18570,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18497,7 +18582,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18510,7 +18595,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18564,7 +18649,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18576,7 +18661,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18589,7 +18674,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 type StoreLoopsRequest struct {
@@ -18600,7 +18685,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18612,7 +18697,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18625,7 +18710,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 type StoreLoopsReply struct {
@@ -18638,7 +18723,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18650,7 +18735,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18663,7 +18748,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -18689,7 +18774,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18701,7 +18786,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18714,7 +18799,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18735,7 +18820,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18747,7 +18832,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18760,7 +18845,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18792,7 +18877,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18804,7 +18889,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18817,7 +18902,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 type TrustReply struct {
@@ -18829,7 +18914,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18841,7 +18926,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18854,7 +18939,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -18878,7 +18963,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18890,7 +18975,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18903,7 +18988,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *Security) GetMode() string {
@@ -18956,7 +19041,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18968,7 +19053,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18981,7 +19066,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Token) GetId() string {
@@ -19087,7 +19172,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19099,7 +19184,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19112,7 +19197,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -19146,7 +19231,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19158,7 +19243,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19171,7 +19256,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -19190,7 +19275,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19202,7 +19287,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19215,7 +19300,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -19234,7 +19319,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19246,7 +19331,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19259,7 +19344,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19280,7 +19365,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19292,7 +19377,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19305,7 +19390,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19332,7 +19417,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19344,7 +19429,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19357,7 +19442,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19377,7 +19462,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19389,7 +19474,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19402,7 +19487,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19421,7 +19506,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19433,7 +19518,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19446,7 +19531,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19470,7 +19555,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19482,7 +19567,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19495,7 +19580,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19550,7 +19635,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19562,7 +19647,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19575,7 +19660,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -19594,7 +19679,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19606,7 +19691,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19619,7 +19704,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19632,7 +19717,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19644,7 +19729,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19657,7 +19742,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19679,7 +19764,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19691,7 +19776,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19704,7 +19789,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19737,7 +19822,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19749,7 +19834,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19762,7 +19847,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19775,7 +19860,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19787,7 +19872,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19800,7 +19885,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19828,7 +19913,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19840,7 +19925,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19853,7 +19938,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *OpenStep) GetId() string {
@@ -19928,7 +20013,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19940,7 +20025,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19953,7 +20038,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20002,7 +20087,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20014,7 +20099,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20027,7 +20112,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *GetStep) GetId() string {
@@ -20068,7 +20153,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20080,7 +20165,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20093,7 +20178,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -20174,7 +20259,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20186,7 +20271,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20199,7 +20284,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20312,7 +20397,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20324,7 +20409,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20337,7 +20422,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20381,7 +20466,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20393,7 +20478,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20406,7 +20491,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20447,7 +20532,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20459,7 +20544,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20472,7 +20557,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20548,7 +20633,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20560,7 +20645,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20573,7 +20658,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *Step) GetId() string {
@@ -20952,7 +21037,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20964,7 +21049,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20977,7 +21062,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -21480,11 +21565,18 @@ const file_farm_proto_rawDesc = "" +
 	"\rForkNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\tR\x04from\"d\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"\x94\x01\n" +
 	"\x0fImportNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12#\n" +
-	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"l\n" +
+	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\x12.\n" +
+	"\x06timers\x18\a \x03(\v2\x16.farm.v1.RestoredTimerR\x06timers\"\x84\x01\n" +
+	"\rRestoredTimer\x12#\n" +
+	"\x04task\x18\x01 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\asubtask\x18\x03 \x01(\bR\asubtask\x12\x10\n" +
+	"\x03own\x18\x04 \x01(\bR\x03own\x12\x0e\n" +
+	"\x02by\x18\x05 \x01(\tR\x02by\"l\n" +
 	"\tCheckCode\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x12\n" +
@@ -22999,7 +23091,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 234)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 235)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23058,188 +23150,189 @@ var file_farm_proto_goTypes = []any{
 	(*RestoreNamespace)(nil),  // 54: farm.v1.RestoreNamespace
 	(*ForkNamespace)(nil),     // 55: farm.v1.ForkNamespace
 	(*ImportNamespace)(nil),   // 56: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 57: farm.v1.CheckCode
-	(*Findings)(nil),          // 58: farm.v1.Findings
-	(*Finding)(nil),           // 59: farm.v1.Finding
-	(*OpenJob)(nil),           // 60: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 61: farm.v1.JobSpec
-	(*Here)(nil),              // 62: farm.v1.Here
-	(*FileID)(nil),            // 63: farm.v1.FileID
-	(*SealJob)(nil),           // 64: farm.v1.SealJob
-	(*GetJob)(nil),            // 65: farm.v1.GetJob
-	(*LimitJob)(nil),          // 66: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 67: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 68: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 69: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 70: farm.v1.JobLimits
-	(*Receipt)(nil),           // 71: farm.v1.Receipt
-	(*ListJobs)(nil),          // 72: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 73: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 74: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 75: farm.v1.StopWorker
-	(*Task)(nil),              // 76: farm.v1.Task
-	(*AttemptLog)(nil),        // 77: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 78: farm.v1.TaskError
-	(*Outcome)(nil),           // 79: farm.v1.Outcome
-	(*SlowStep)(nil),          // 80: farm.v1.SlowStep
-	(*InputError)(nil),        // 81: farm.v1.InputError
-	(*FailureList)(nil),       // 82: farm.v1.FailureList
-	(*Failure)(nil),           // 83: farm.v1.Failure
-	(*TaskList)(nil),          // 84: farm.v1.TaskList
-	(*InputRange)(nil),        // 85: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 86: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 87: farm.v1.GetActivity
-	(*Activity)(nil),          // 88: farm.v1.Activity
-	(*CountCalls)(nil),        // 89: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 90: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 91: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 92: farm.v1.GetOverview
-	(*Overview)(nil),          // 93: farm.v1.Overview
-	(*QueueActivity)(nil),     // 94: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 95: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 96: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 97: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 98: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 99: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 100: farm.v1.GetWork
-	(*TaskWork)(nil),          // 101: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 102: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 103: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 104: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 105: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 106: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 107: farm.v1.Variable
-	(*NamespaceList)(nil),     // 108: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 109: farm.v1.Namespace
-	(*History)(nil),           // 110: farm.v1.History
-	(*Version)(nil),           // 111: farm.v1.Version
-	(*ListMessages)(nil),      // 112: farm.v1.ListMessages
-	(*MessageList)(nil),       // 113: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 114: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 115: farm.v1.Declaration
-	(*Job)(nil),               // 116: farm.v1.Job
-	(*JobWorker)(nil),         // 117: farm.v1.JobWorker
-	(*Straggler)(nil),         // 118: farm.v1.Straggler
-	(*JobWait)(nil),           // 119: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 120: farm.v1.RemoveJob
-	(*JobList)(nil),           // 121: farm.v1.JobList
-	(*Status)(nil),            // 122: farm.v1.Status
-	(*Retention)(nil),         // 123: farm.v1.Retention
-	(*QueueRetention)(nil),    // 124: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 125: farm.v1.Cautions
-	(*Problem)(nil),           // 126: farm.v1.Problem
-	(*LimitUsage)(nil),        // 127: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 128: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 129: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 130: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 131: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 132: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 133: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 134: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 135: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 136: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 137: farm.v1.TidyReply
-	(*Mark)(nil),              // 138: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 139: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 140: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 141: farm.v1.WatchRequest
-	(*Event)(nil),             // 142: farm.v1.Event
-	(*Output)(nil),            // 143: farm.v1.Output
-	(*Progress)(nil),          // 144: farm.v1.Progress
-	(*FromWorker)(nil),        // 145: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 146: farm.v1.WavePiece
-	(*DraftName)(nil),         // 147: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 148: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 149: farm.v1.CheckpointReply
-	(*Use)(nil),               // 150: farm.v1.Use
-	(*SlotShortage)(nil),      // 151: farm.v1.SlotShortage
-	(*Slots)(nil),             // 152: farm.v1.Slots
-	(*Hello)(nil),             // 153: farm.v1.Hello
-	(*Resources)(nil),         // 154: farm.v1.Resources
-	(*Usage)(nil),             // 155: farm.v1.Usage
-	(*LocateRequest)(nil),     // 156: farm.v1.LocateRequest
-	(*Location)(nil),          // 157: farm.v1.Location
-	(*Piece)(nil),             // 158: farm.v1.Piece
-	(*AttemptRef)(nil),        // 159: farm.v1.AttemptRef
-	(*Complete)(nil),          // 160: farm.v1.Complete
-	(*Condition)(nil),         // 161: farm.v1.Condition
-	(*Item)(nil),              // 162: farm.v1.Item
-	(*Manifest)(nil),          // 163: farm.v1.Manifest
-	(*Attachments)(nil),       // 164: farm.v1.Attachments
-	(*Executable)(nil),        // 165: farm.v1.Executable
-	(*OfferParts)(nil),        // 166: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 167: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 168: farm.v1.PutParts
-	(*PartsKept)(nil),         // 169: farm.v1.PartsKept
-	(*GetParts)(nil),          // 170: farm.v1.GetParts
-	(*PartsFound)(nil),        // 171: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 172: farm.v1.ToWorker
-	(*Instruction)(nil),       // 173: farm.v1.Instruction
-	(*Welcome)(nil),           // 174: farm.v1.Welcome
-	(*Assign)(nil),            // 175: farm.v1.Assign
-	(*StepPlace)(nil),         // 176: farm.v1.StepPlace
-	(*Dependency)(nil),        // 177: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 178: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 179: farm.v1.TimerChange
-	(*Misfit)(nil),            // 180: farm.v1.Misfit
-	(*Load)(nil),              // 181: farm.v1.Load
-	(*Shared)(nil),            // 182: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 183: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 184: farm.v1.Stamp
-	(*Access)(nil),            // 185: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 186: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 187: farm.v1.Commit
-	(*ReadVariables)(nil),     // 188: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 189: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 190: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 191: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 192: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 193: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 194: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 195: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 196: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 197: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 198: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 199: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 200: farm.v1.TrustReply
-	(*Security)(nil),          // 201: farm.v1.Security
-	(*Token)(nil),             // 202: farm.v1.Token
-	(*CreateToken)(nil),       // 203: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 204: farm.v1.ListTokens
-	(*TokenList)(nil),         // 205: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 206: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 207: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 208: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 209: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 210: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 211: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 212: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 213: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 214: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 215: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 216: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 217: farm.v1.BackupData
-	(*OpenStep)(nil),          // 218: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 219: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 220: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 221: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 222: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 223: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 224: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 225: farm.v1.ListLoops
-	(*Step)(nil),              // 226: farm.v1.Step
-	(*LoopList)(nil),          // 227: farm.v1.LoopList
-	nil,                       // 228: farm.v1.Work.ArgsEntry
-	nil,                       // 229: farm.v1.Work.FilesEntry
-	nil,                       // 230: farm.v1.Submit.ResourcesEntry
-	nil,                       // 231: farm.v1.JobSpec.FilesEntry
-	nil,                       // 232: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 233: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 234: farm.v1.Overview.TasksEntry
-	nil,                       // 235: farm.v1.TaskWork.FilesEntry
-	nil,                       // 236: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 237: farm.v1.Resources.CountedEntry
-	nil,                       // 238: farm.v1.Step.ObstaclesEntry
+	(*RestoredTimer)(nil),     // 57: farm.v1.RestoredTimer
+	(*CheckCode)(nil),         // 58: farm.v1.CheckCode
+	(*Findings)(nil),          // 59: farm.v1.Findings
+	(*Finding)(nil),           // 60: farm.v1.Finding
+	(*OpenJob)(nil),           // 61: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 62: farm.v1.JobSpec
+	(*Here)(nil),              // 63: farm.v1.Here
+	(*FileID)(nil),            // 64: farm.v1.FileID
+	(*SealJob)(nil),           // 65: farm.v1.SealJob
+	(*GetJob)(nil),            // 66: farm.v1.GetJob
+	(*LimitJob)(nil),          // 67: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 68: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 69: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 70: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 71: farm.v1.JobLimits
+	(*Receipt)(nil),           // 72: farm.v1.Receipt
+	(*ListJobs)(nil),          // 73: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 74: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 75: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 76: farm.v1.StopWorker
+	(*Task)(nil),              // 77: farm.v1.Task
+	(*AttemptLog)(nil),        // 78: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 79: farm.v1.TaskError
+	(*Outcome)(nil),           // 80: farm.v1.Outcome
+	(*SlowStep)(nil),          // 81: farm.v1.SlowStep
+	(*InputError)(nil),        // 82: farm.v1.InputError
+	(*FailureList)(nil),       // 83: farm.v1.FailureList
+	(*Failure)(nil),           // 84: farm.v1.Failure
+	(*TaskList)(nil),          // 85: farm.v1.TaskList
+	(*InputRange)(nil),        // 86: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 87: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 88: farm.v1.GetActivity
+	(*Activity)(nil),          // 89: farm.v1.Activity
+	(*CountCalls)(nil),        // 90: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 91: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 92: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 93: farm.v1.GetOverview
+	(*Overview)(nil),          // 94: farm.v1.Overview
+	(*QueueActivity)(nil),     // 95: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 96: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 97: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 98: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 99: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 100: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 101: farm.v1.GetWork
+	(*TaskWork)(nil),          // 102: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 103: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 104: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 105: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 106: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 107: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 108: farm.v1.Variable
+	(*NamespaceList)(nil),     // 109: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 110: farm.v1.Namespace
+	(*History)(nil),           // 111: farm.v1.History
+	(*Version)(nil),           // 112: farm.v1.Version
+	(*ListMessages)(nil),      // 113: farm.v1.ListMessages
+	(*MessageList)(nil),       // 114: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 115: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 116: farm.v1.Declaration
+	(*Job)(nil),               // 117: farm.v1.Job
+	(*JobWorker)(nil),         // 118: farm.v1.JobWorker
+	(*Straggler)(nil),         // 119: farm.v1.Straggler
+	(*JobWait)(nil),           // 120: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 121: farm.v1.RemoveJob
+	(*JobList)(nil),           // 122: farm.v1.JobList
+	(*Status)(nil),            // 123: farm.v1.Status
+	(*Retention)(nil),         // 124: farm.v1.Retention
+	(*QueueRetention)(nil),    // 125: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 126: farm.v1.Cautions
+	(*Problem)(nil),           // 127: farm.v1.Problem
+	(*LimitUsage)(nil),        // 128: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 129: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 130: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 131: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 132: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 133: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 134: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 135: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 136: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 137: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 138: farm.v1.TidyReply
+	(*Mark)(nil),              // 139: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 140: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 141: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 142: farm.v1.WatchRequest
+	(*Event)(nil),             // 143: farm.v1.Event
+	(*Output)(nil),            // 144: farm.v1.Output
+	(*Progress)(nil),          // 145: farm.v1.Progress
+	(*FromWorker)(nil),        // 146: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 147: farm.v1.WavePiece
+	(*DraftName)(nil),         // 148: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 149: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 150: farm.v1.CheckpointReply
+	(*Use)(nil),               // 151: farm.v1.Use
+	(*SlotShortage)(nil),      // 152: farm.v1.SlotShortage
+	(*Slots)(nil),             // 153: farm.v1.Slots
+	(*Hello)(nil),             // 154: farm.v1.Hello
+	(*Resources)(nil),         // 155: farm.v1.Resources
+	(*Usage)(nil),             // 156: farm.v1.Usage
+	(*LocateRequest)(nil),     // 157: farm.v1.LocateRequest
+	(*Location)(nil),          // 158: farm.v1.Location
+	(*Piece)(nil),             // 159: farm.v1.Piece
+	(*AttemptRef)(nil),        // 160: farm.v1.AttemptRef
+	(*Complete)(nil),          // 161: farm.v1.Complete
+	(*Condition)(nil),         // 162: farm.v1.Condition
+	(*Item)(nil),              // 163: farm.v1.Item
+	(*Manifest)(nil),          // 164: farm.v1.Manifest
+	(*Attachments)(nil),       // 165: farm.v1.Attachments
+	(*Executable)(nil),        // 166: farm.v1.Executable
+	(*OfferParts)(nil),        // 167: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 168: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 169: farm.v1.PutParts
+	(*PartsKept)(nil),         // 170: farm.v1.PartsKept
+	(*GetParts)(nil),          // 171: farm.v1.GetParts
+	(*PartsFound)(nil),        // 172: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 173: farm.v1.ToWorker
+	(*Instruction)(nil),       // 174: farm.v1.Instruction
+	(*Welcome)(nil),           // 175: farm.v1.Welcome
+	(*Assign)(nil),            // 176: farm.v1.Assign
+	(*StepPlace)(nil),         // 177: farm.v1.StepPlace
+	(*Dependency)(nil),        // 178: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 179: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 180: farm.v1.TimerChange
+	(*Misfit)(nil),            // 181: farm.v1.Misfit
+	(*Load)(nil),              // 182: farm.v1.Load
+	(*Shared)(nil),            // 183: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 184: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 185: farm.v1.Stamp
+	(*Access)(nil),            // 186: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 187: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 188: farm.v1.Commit
+	(*ReadVariables)(nil),     // 189: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 190: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 191: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 192: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 193: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 194: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 195: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 196: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 197: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 198: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 199: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 200: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 201: farm.v1.TrustReply
+	(*Security)(nil),          // 202: farm.v1.Security
+	(*Token)(nil),             // 203: farm.v1.Token
+	(*CreateToken)(nil),       // 204: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 205: farm.v1.ListTokens
+	(*TokenList)(nil),         // 206: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 207: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 208: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 209: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 210: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 211: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 212: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 213: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 214: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 215: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 216: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 217: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 218: farm.v1.BackupData
+	(*OpenStep)(nil),          // 219: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 220: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 221: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 222: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 223: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 224: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 225: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 226: farm.v1.ListLoops
+	(*Step)(nil),              // 227: farm.v1.Step
+	(*LoopList)(nil),          // 228: farm.v1.LoopList
+	nil,                       // 229: farm.v1.Work.ArgsEntry
+	nil,                       // 230: farm.v1.Work.FilesEntry
+	nil,                       // 231: farm.v1.Submit.ResourcesEntry
+	nil,                       // 232: farm.v1.JobSpec.FilesEntry
+	nil,                       // 233: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 234: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 235: farm.v1.Overview.TasksEntry
+	nil,                       // 236: farm.v1.TaskWork.FilesEntry
+	nil,                       // 237: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 238: farm.v1.Resources.CountedEntry
+	nil,                       // 239: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -23249,21 +23342,21 @@ var file_farm_proto_depIdxs = []int32{
 	42,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	45,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	46,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	86,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	92,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	97,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	100, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	102, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	87,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	89,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	87,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	93,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	98,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	101, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	103, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	88,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	90,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
 	44,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
 	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	218, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	219, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	220, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	225, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	107, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	113, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	219, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	220, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	221, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	226, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -23274,20 +23367,20 @@ var file_farm_proto_depIdxs = []int32{
 	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	188, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	187, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	65,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	67,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	66,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	120, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	71,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	72,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	68,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	69,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	73,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	189, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	188, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	58,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	61,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	65,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	66,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	68,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	67,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	121, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	72,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	73,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	69,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	70,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	74,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	35,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	36,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	14,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -23302,66 +23395,66 @@ var file_farm_proto_depIdxs = []int32{
 	27,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
 	32,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
 	33,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	75,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	76,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	203, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	204, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	206, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	208, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	207, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	209, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	212, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	213, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	214, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	215, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	128, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	129, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	204, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	205, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	207, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	209, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	208, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	210, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	213, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	214, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	215, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	216, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	129, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	130, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	76,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	84,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	93,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	98,  // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	101, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	103, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	226, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	227, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	189, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	109, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	110, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
-	58,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	116, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	121, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	82,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	71,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	122, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	77,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	85,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	94,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	99,  // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	102, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	104, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	89,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	91,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	114, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	227, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	228, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	108, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	190, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	109, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	110, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	111, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	59,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	117, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	122, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	83,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	72,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	123, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
 	38,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	19,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	20,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	25,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
 	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	139, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	140, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	201, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	205, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	210, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	202, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	206, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	211, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	228, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	229, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	229, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	230, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	86,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
 	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	230, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	164, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	231, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	165, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -23379,240 +23472,242 @@ var file_farm_proto_depIdxs = []int32{
 	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	163, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	162, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	231, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	164, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	232, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	78,  // 147: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	125, // 148: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	81,  // 149: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	81,  // 150: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	163, // 151: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	163, // 152: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	144, // 153: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	77,  // 154: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	13,  // 155: farm.v1.Task.options:type_name -> farm.v1.Submit
-	163, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	233, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	11,  // 158: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	12,  // 159: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	80,  // 160: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	78,  // 161: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	155, // 162: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	78,  // 163: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	81,  // 164: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	81,  // 165: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	163, // 166: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	12,  // 167: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	80,  // 168: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	78,  // 169: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	83,  // 170: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	78,  // 171: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	76,  // 172: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	85,  // 173: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	46,  // 174: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	76,  // 175: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	76,  // 176: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	76,  // 177: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	76,  // 178: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	91,  // 179: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	234, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	94,  // 181: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	95,  // 182: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	95,  // 183: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	95,  // 184: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	95,  // 185: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	95,  // 186: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	96,  // 187: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	95,  // 188: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	118, // 189: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	99,  // 190: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	155, // 191: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	10,  // 192: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	235, // 193: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	164, // 194: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	104, // 195: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	105, // 196: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	163, // 197: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	109, // 198: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	114, // 199: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	115, // 200: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	162, // 201: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	111, // 202: farm.v1.History.versions:type_name -> farm.v1.Version
-	76,  // 203: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	236, // 204: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	76,  // 205: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	61,  // 206: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	70,  // 207: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	119, // 208: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	118, // 209: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	117, // 210: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	116, // 211: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	130, // 212: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	139, // 213: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 214: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	201, // 215: farm.v1.Status.security:type_name -> farm.v1.Security
-	126, // 216: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	123, // 217: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	124, // 218: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	138, // 219: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	191, // 220: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	127, // 221: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	131, // 222: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	154, // 223: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	154, // 224: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	140, // 225: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	143, // 226: farm.v1.Event.output:type_name -> farm.v1.Output
-	144, // 227: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	76,  // 228: farm.v1.Event.task:type_name -> farm.v1.Task
-	153, // 229: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	160, // 230: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	159, // 231: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	159, // 232: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	143, // 233: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	144, // 234: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	152, // 235: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	148, // 236: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	150, // 237: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	147, // 238: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	146, // 239: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	163, // 240: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 241: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	163, // 242: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	151, // 243: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	159, // 244: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	159, // 245: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	154, // 246: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	237, // 247: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 248: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	162, // 249: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 250: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 251: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	179, // 252: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	180, // 253: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	185, // 254: farm.v1.Complete.access:type_name -> farm.v1.Access
-	161, // 255: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	163, // 256: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	155, // 257: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	163, // 258: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	163, // 259: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	165, // 260: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	163, // 261: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	163, // 262: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	163, // 263: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	163, // 264: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	163, // 265: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 266: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 267: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 268: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	173, // 269: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	174, // 270: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	175, // 271: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	159, // 272: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	159, // 273: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	159, // 274: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	159, // 275: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	149, // 276: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	174, // 277: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	147, // 278: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	146, // 279: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	61,  // 280: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	181, // 281: farm.v1.Assign.load:type_name -> farm.v1.Load
-	182, // 282: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	163, // 283: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	177, // 284: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	178, // 285: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	154, // 286: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	164, // 287: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	176, // 288: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	163, // 289: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	162, // 290: farm.v1.Load.items:type_name -> farm.v1.Item
-	183, // 291: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	159, // 292: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	184, // 293: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	162, // 294: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	184, // 295: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	186, // 296: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 297: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	162, // 298: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	185, // 299: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 300: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	184, // 301: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	184, // 302: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	190, // 303: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 304: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 305: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	191, // 306: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	191, // 307: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 308: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	9,   // 309: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	202, // 310: farm.v1.Security.token:type_name -> farm.v1.Token
-	202, // 311: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	202, // 312: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	211, // 313: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 314: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 315: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	221, // 316: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	223, // 317: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	224, // 318: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	163, // 319: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	223, // 320: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	222, // 321: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	238, // 322: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 323: farm.v1.Step.failed:type_name -> farm.v1.Task
-	226, // 324: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	226, // 325: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 326: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 327: farm.v1.Farm.One:input_type -> farm.v1.Call
-	141, // 328: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	216, // 329: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	145, // 330: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	156, // 331: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	158, // 332: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	166, // 333: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	168, // 334: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	170, // 335: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 336: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	170, // 337: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	134, // 338: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	136, // 339: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	192, // 340: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	193, // 341: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	197, // 342: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	194, // 343: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	195, // 344: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	199, // 345: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 346: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 347: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	142, // 348: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	217, // 349: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	172, // 350: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	157, // 351: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	158, // 352: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	167, // 353: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	169, // 354: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	171, // 355: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	133, // 356: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	171, // 357: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	135, // 358: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	137, // 359: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	130, // 360: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	198, // 361: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	198, // 362: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	198, // 363: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	196, // 364: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	200, // 365: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	346, // [346:366] is the sub-list for method output_type
-	326, // [326:346] is the sub-list for method input_type
-	326, // [326:326] is the sub-list for extension type_name
-	326, // [326:326] is the sub-list for extension extendee
-	0,   // [0:326] is the sub-list for field type_name
+	164, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	163, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	57,  // 139: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	13,  // 140: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	60,  // 141: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	62,  // 142: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	232, // 143: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	165, // 144: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	233, // 145: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	63,  // 146: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	64,  // 147: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	64,  // 148: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	79,  // 149: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	126, // 150: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	82,  // 151: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	82,  // 152: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	164, // 153: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	164, // 154: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	145, // 155: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	78,  // 156: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	13,  // 157: farm.v1.Task.options:type_name -> farm.v1.Submit
+	164, // 158: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	234, // 159: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	11,  // 160: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	12,  // 161: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	81,  // 162: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	79,  // 163: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	156, // 164: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	79,  // 165: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	82,  // 166: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	82,  // 167: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	164, // 168: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	12,  // 169: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	81,  // 170: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	79,  // 171: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	84,  // 172: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	79,  // 173: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	77,  // 174: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	86,  // 175: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	46,  // 176: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	77,  // 177: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	77,  // 178: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	77,  // 179: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	77,  // 180: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	92,  // 181: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	235, // 182: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	95,  // 183: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	96,  // 184: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	96,  // 185: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	96,  // 186: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	96,  // 187: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	96,  // 188: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	97,  // 189: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	96,  // 190: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	119, // 191: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	100, // 192: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	156, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	10,  // 194: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	236, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	165, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	105, // 197: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	106, // 198: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	164, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	110, // 200: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	115, // 201: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	116, // 202: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	163, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	112, // 204: farm.v1.History.versions:type_name -> farm.v1.Version
+	77,  // 205: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	237, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	77,  // 207: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	62,  // 208: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	71,  // 209: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	120, // 210: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	119, // 211: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	118, // 212: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	117, // 213: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	131, // 214: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	140, // 215: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 216: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	202, // 217: farm.v1.Status.security:type_name -> farm.v1.Security
+	127, // 218: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	124, // 219: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	125, // 220: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	139, // 221: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	192, // 222: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	128, // 223: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	132, // 224: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	155, // 225: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	155, // 226: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	141, // 227: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	144, // 228: farm.v1.Event.output:type_name -> farm.v1.Output
+	145, // 229: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	77,  // 230: farm.v1.Event.task:type_name -> farm.v1.Task
+	154, // 231: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	161, // 232: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	160, // 233: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	160, // 234: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	144, // 235: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	145, // 236: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	153, // 237: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	149, // 238: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	151, // 239: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	148, // 240: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	147, // 241: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	164, // 242: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 243: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	164, // 244: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	152, // 245: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	160, // 246: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	160, // 247: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	155, // 248: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	238, // 249: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 250: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	163, // 251: farm.v1.Complete.put:type_name -> farm.v1.Item
+	80,  // 252: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 253: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	180, // 254: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	181, // 255: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	186, // 256: farm.v1.Complete.access:type_name -> farm.v1.Access
+	162, // 257: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	164, // 258: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	156, // 259: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	164, // 260: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	164, // 261: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	166, // 262: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	164, // 263: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	164, // 264: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	164, // 265: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	164, // 266: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	164, // 267: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 268: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 269: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 270: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	174, // 271: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	175, // 272: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	176, // 273: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	160, // 274: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	160, // 275: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	160, // 276: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	160, // 277: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	150, // 278: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	175, // 279: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	148, // 280: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	147, // 281: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	62,  // 282: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	182, // 283: farm.v1.Assign.load:type_name -> farm.v1.Load
+	183, // 284: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	164, // 285: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	178, // 286: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	179, // 287: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	155, // 288: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	165, // 289: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	177, // 290: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	164, // 291: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	163, // 292: farm.v1.Load.items:type_name -> farm.v1.Item
+	184, // 293: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	160, // 294: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	185, // 295: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	163, // 296: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	185, // 297: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	187, // 298: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 299: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	163, // 300: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	186, // 301: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 302: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	185, // 303: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	185, // 304: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	191, // 305: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	108, // 306: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 307: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	192, // 308: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	192, // 309: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 310: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	9,   // 311: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	203, // 312: farm.v1.Security.token:type_name -> farm.v1.Token
+	203, // 313: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	203, // 314: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	212, // 315: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 316: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 317: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	222, // 318: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	224, // 319: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	225, // 320: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	164, // 321: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	224, // 322: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	223, // 323: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	239, // 324: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	77,  // 325: farm.v1.Step.failed:type_name -> farm.v1.Task
+	227, // 326: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	227, // 327: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 328: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 329: farm.v1.Farm.One:input_type -> farm.v1.Call
+	142, // 330: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	217, // 331: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	146, // 332: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	157, // 333: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	159, // 334: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	167, // 335: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	169, // 336: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	171, // 337: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	133, // 338: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	171, // 339: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	135, // 340: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	137, // 341: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	193, // 342: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	194, // 343: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	198, // 344: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	195, // 345: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	196, // 346: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	200, // 347: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 348: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 349: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	143, // 350: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	218, // 351: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	173, // 352: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	158, // 353: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	159, // 354: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	168, // 355: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	170, // 356: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	172, // 357: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	134, // 358: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	172, // 359: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	136, // 360: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	138, // 361: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	131, // 362: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	199, // 363: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	199, // 364: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	199, // 365: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	197, // 366: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	201, // 367: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	348, // [348:368] is the sub-list for method output_type
+	328, // [328:348] is the sub-list for method input_type
+	328, // [328:328] is the sub-list for extension type_name
+	328, // [328:328] is the sub-list for extension extendee
+	0,   // [0:328] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23731,16 +23826,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[34].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[57].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[111].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[137].OneofWrappers = []any{
+	file_farm_proto_msgTypes[58].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[62].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[112].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[138].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[168].OneofWrappers = []any{
+	file_farm_proto_msgTypes[169].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -23755,14 +23850,14 @@ func file_farm_proto_init() {
 		(*Instruction_DroppedDraft)(nil),
 		(*Instruction_Piece)(nil),
 	}
-	file_farm_proto_msgTypes[187].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[188].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   234,
+			NumMessages:   235,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

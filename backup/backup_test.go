@@ -131,6 +131,7 @@ func TestSecuredFarm(t *testing.T) {
 			}
 			refused = strings.Contains(err.Error(), "belongs to cluster")
 		}
+		must(t, connect(t, secret.Text(), addr).Unpause(ctx))
 		serve(t, connect(t, secret.Text(), addr), func() string { return "new" })
 		if i, err := connect(t, token, addr).Wait(ctx, running.ID); err != nil || string(i.Value) != `"new"` {
 			t.Errorf("the interrupted task: %+v, %v", i, err)
@@ -145,6 +146,7 @@ func TestSecuredFarm(t *testing.T) {
 			wantError(t, name, err, tasks.ErrDenied)
 		}
 		c := connect(t, next.Text(), addr)
+		must(t, c.Unpause(ctx))
 		_, err := c.RunSchedule(ctx, "yearly")
 		must(t, err)
 		_, err = c.Wait(ctx, running.ID)

@@ -29,7 +29,7 @@ func TestPausedRestore(t *testing.T) {
 	must(t, err)
 
 	dir, secret := t.TempDir(), credential.NewFounder()
-	_, err = Restore(ctx, bytes.NewReader(save(t, old)), dir, RestoreOptions{Paused: true, Secret: secret.Text()})
+	_, err = Restore(ctx, bytes.NewReader(save(t, old)), dir, RestoreOptions{Secret: secret.Text()})
 	must(t, err)
 	config := replica.Config{Data: dir, Listen: portstest.Reserve(t, 1)[0], Heartbeat: 20 * time.Millisecond}
 	first, err := replica.Start(ctx, config)
@@ -107,7 +107,11 @@ func TestRestoreNamesSkippedRuns(t *testing.T) {
 	}
 	file := save(t, old)
 	var said []string
-	ctx := remark.To(t.Context(), func(text string) { said = append(said, text) })
+	ctx := remark.To(t.Context(), func(text string) {
+		if !strings.Contains(text, "farm restore --unpause") {
+			said = append(said, text)
+		}
+	})
 	for deadline := time.Now().Add(time.Minute); len(said) == 0 && time.Now().Before(deadline); { // until a run is due
 		_, err := Restore(ctx, bytes.NewReader(file), t.TempDir(), RestoreOptions{})
 		must(t, err)
@@ -117,4 +121,28 @@ func TestRestoreNamesSkippedRuns(t *testing.T) {
 	if len(said) != 1 || !strings.Contains(said[0], `"farm cron run-now often"`) {
 		t.Errorf("the restore and the check say %q", said)
 	}
+}
+
+func TestOnlyUnfinishedWorkPausesARestoredFarm(t *testing.T) {
+	tier.Gate(t)
+	ctx := t.Context()
+	c := connect(t, "", startNode(t, replica.Config{Data: t.TempDir()}).API())
+	wantPaused := func(what string, want bool) {
+		t.Helper()
+		var said string
+		v, err := Restore(remark.To(ctx, func(text string) { said += text }), bytes.NewReader(save(t, c)), t.TempDir(), RestoreOptions{})
+		if err != nil || v.Paused != want || strings.Contains(said, "farm restore --unpause") != want {
+			t.Errorf("with %s, the restore gives %+v, and says %q: %v", what, v, said, err)
+		}
+	}
+	waiting, err := answerHandler.Submit(ctx, c, 0)
+	must(t, err)
+	wantPaused("a task", true)
+	_, err = c.Cancel(ctx, waiting.ID)
+	must(t, err)
+	must(t, c.Namespace("kept").Set(ctx, "x", 42))
+	wantPaused("only data", false)
+	_, err = c.Schedule(ctx, tasks.Schedule{Name: "rent", Spec: "@every 87600h", Task: tasks.Task{Handler: "answer"}})
+	must(t, err)
+	wantPaused("a schedule", true)
 }

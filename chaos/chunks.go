@@ -220,7 +220,7 @@ func backUpRemoval(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, args := range [][]string{{"restore", "backup"}, {"job", "results", "--out-dir", "out", j.id}} {
+	for _, args := range [][]string{{"restore", "backup"}, {"restore", "--unpause"}, {"job", "results", "--out-dir", "out", j.id}} {
 		if out, err := x.localCommand(limited, j.dir, args...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("farm %q: %w: %s", args, err, out)
 		}

@@ -195,7 +195,7 @@ func (x *run) removeObjects(ctx context.Context) error {
 	for _, c := range []struct {
 		method string
 		remove func(*tasks.Namespace, context.Context) error
-	}{{opArm, (*tasks.Namespace).Drop}, {opSleep, (*tasks.Namespace).DropWithTimers}} {
+	}{{opArm, (*tasks.Namespace).DropWithTimers}, {opSleep, (*tasks.Namespace).Drop}} {
 		t := tasks.Method(c.method, 0, int(time.Hour.Milliseconds()))
 		t.Namespace = fmt.Sprint("probe-", x.lastNumber.Add(1))
 		if _, err := admin.Run(ctx, t); err != nil {

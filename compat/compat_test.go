@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -74,10 +75,14 @@ func startDevOf(t *testing.T, binary, dir string, env []string, args ...string) 
 	return start(t, binary, dir, env, readyLine, append([]string{"dev", "--work-dir", t.TempDir()}, args...))
 }
 
-// startNode is like startDev, but runs one "farm node" on free ports.
+// startNode is like startDev, but runs one "farm node" on free ports. It ends the pause of a farm in the folder "restored".
 func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 	t.Helper()
-	return startNodeOf(t, current, dir, env, args...)
+	farm := startNodeOf(t, current, dir, env, args...)
+	if slices.Contains(args, "restored") {
+		farm.mustRun(t, "restore", "--unpause")
+	}
+	return farm
 }
 
 // startNodeOf is like startNode for another farm command.

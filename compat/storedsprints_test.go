@@ -47,7 +47,11 @@ func TestStoredSprintsInABackup(t *testing.T) {
 
 // checkStoredSprints starts the node n1 twice, and moves its clock in between.
 func checkStoredSprints(t *testing.T, stopped *dev) {
-	start := func(t *testing.T) *dev { return startNode(t, stopped.dir, stopped.env, "--data", "n1", "--slots", "4") }
+	start := func(t *testing.T) *dev {
+		farm := startNode(t, stopped.dir, stopped.env, "--data", "n1", "--slots", "4")
+		farm.mustRun(t, "restore", "--unpause") // it can come from a backup
+		return farm
+	}
 	t.Run("on the same day", func(t *testing.T) {
 		farm := start(t)
 		checkStoredTurns(t, farm)

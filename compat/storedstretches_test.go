@@ -70,7 +70,11 @@ func unpackWithSecret(t *testing.T, archive string) *dev {
 
 // startFolder runs a node with one of the unpacked data folders until the test ends.
 func (d *dev) startFolder(t *testing.T, data string) *dev {
-	return startNode(t, d.dir, d.env, "--data", data, "--slots", "2")
+	farm := startNode(t, d.dir, d.env, "--data", data, "--slots", "2")
+	if data != "paused" { // it can come from a backup
+		farm.mustRun(t, "restore", "--unpause")
+	}
+	return farm
 }
 
 func checkStoredPause(t *testing.T, stopped *dev) {

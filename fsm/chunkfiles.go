@@ -57,6 +57,14 @@ func (f ownFiles) Read(_ context.Context, h chunk.Hash) ([]byte, error) { return
 // InChunkFile reports whether a chunk that the state has, or that a pin keeps, is stored in a file. Call it only inside View.
 func (m *Machine) InChunkFile(h chunk.Hash) bool { return m.overlay.InChunkFile(h) }
 
+// ReadChunk returns a chunk of the state, also from its file, or nil. Call it only inside View.
+func (m *Machine) ReadChunk(h chunk.Hash) []byte {
+	if m.InChunkFile(h) {
+		return m.overlay.ReadChunkFile(h)
+	}
+	return m.Part(h)
+}
+
 // EachChunkFile calls visit with the chunks that the state has in files, some at a time, and returns its first error.
 // The state can change between the calls.
 func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {

@@ -22,8 +22,9 @@ type RestoreConfig struct {
 	// token with which clients can connect.
 	Secret     *credential.Token
 	KeepTokens bool
-	// Inspect, if set, receives the unchanged state of the backup. It must not keep references.
-	Inspect func(*scheduler.State)
+	// Inspect, if set, receives the unchanged state of the backup, and reports whether the new farm must
+	// begin paused. It must not keep references.
+	Inspect func(*scheduler.State) (pauses bool)
 }
 
 func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {

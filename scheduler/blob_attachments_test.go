@@ -275,7 +275,7 @@ func TestFilesAreReleased(t *testing.T) {
 		}
 		if seed%2 == 0 { // as "farm restore" does
 			err := s.Refound(&Refounding{Cluster: "new", Now: s.Today() + second, FailRunning: true, Member: Member{Node: "n2"},
-				NextTime: func(_ *Schedule, after int64) (int64, error) { return after + second, nil }})
+				Skip: func(_ *Schedule, after int64) (int64, uint64, error) { return after + second, 1, nil }})
 			if err := errors.Join(err, checkFiles(s)); err != nil {
 				t.Fatalf("seed %d: restored: %v", seed, err)
 			}

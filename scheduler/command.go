@@ -140,6 +140,8 @@ type Submit struct {
 	Unreported bool
 	// Step is the ID of the plain step whose part the task is. It needs feature level 9, unless it is empty.
 	Step string
+	// Timers begin together with the namespace that a Patch creates. They need the level RestoredTimers.
+	Timers []RestoredTimer
 
 	tie       *tie   // not encoded, see tiedSubmits
 	scheduled bool   // not encoded: a schedule submits the task

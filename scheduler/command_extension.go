@@ -24,7 +24,9 @@ const (
 	extOversized    = 21 // Complete.Oversized
 	extUndraftable  = 22 // Complete.Undraftable
 	extDrainTimeout = 25 // WorkerHost.DrainTimeout
-	extNewest       = extDrainTimeout
+	extMissed       = 28 // FireSchedule.Missed
+	extTimers       = 29 // Submit.Timers
+	extNewest       = extTimers
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -36,6 +38,8 @@ func setExtension(c Command, tag uint64, value *wire.Reader) bool {
 	case *Complete:
 		return c.setExtension(tag, value)
 	case *OpenStep:
+		return c.setExtension(tag, value)
+	case *FireSchedule:
 		return c.setExtension(tag, value)
 	case *WorkerHost:
 		return c.setExtension(tag, value)
@@ -116,6 +120,9 @@ func (c *Submit) appendExtension(b []byte) []byte {
 	if c.Step != "" {
 		w.put(extStep, wire.AppendString(nil, c.Step))
 	}
+	if len(c.Timers) > 0 {
+		w.put(extTimers, appendRestoredTimers(nil, c.Timers))
+	}
 	return w.out
 }
 
@@ -129,6 +136,9 @@ func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 	case extStep:
 		c.Step = value.String()
 		return c.Step != ""
+	case extTimers:
+		c.Timers = readRestoredTimers(value)
+		return len(c.Timers) > 0
 	default:
 		return false
 	}

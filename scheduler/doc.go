@@ -33,7 +33,7 @@
 //	blocked         the tasks that wait for a change of a namespace
 //	latecomers      the tasks that wait behind withheld messages, or for the store of a stretch
 //	messages        the waiting messages and timers of methods, by namespace
-//	otherTimers     the other delayed tasks, by namespace
+//	otherTimers     the other delayed tasks, and the messages of cells to their own namespace
 //	pulled          the tasks that a waiting call takes out of a backlog
 //	secondAttempts  the number of tasks with two attempts
 //	uniqueKeys      the owners of unique keys

@@ -42,6 +42,11 @@ var openLevel = levelChange{
 		transcript: "keptfailures",
 		needs:      "submit, subtasks, permanent failure, wait for days, few kept tasks, keep",
 		occurs:     losesFailedSubtask,
+	}, {
+		reason:     "a removal ends the timers of its namespace, and those of others refuse it",
+		transcript: "timers",
+		needs:      "remove a namespace, submit, delay",
+		occurs:     removesBesideTimers,
 	}},
 	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds", "step in a loop", "few kept tasks", "keep"},
 }
@@ -64,6 +69,25 @@ func losesFailedSubtask(h *history, _ *event) bool {
 }
 
 func isFailedSubtask(t *TaskRecord) bool { return t.State == Failed && t.Parent != "" && t.Job == "" }
+
+// removesBesideTimers reports whether an event asks for a removal, or carries one out, in a namespace
+// that has timers or messages from itself.
+func removesBesideTimers(h *history, e *event) bool {
+	removed := map[string]bool{}
+	if c, submits := e.command.(*Submit); submits && c.Kind == Drop {
+		removed[c.Namespace] = true
+	}
+	for _, effect := range e.effects {
+		if effect.Kind == NamespaceRemoved {
+			removed[effect.Namespace] = true
+		}
+	}
+	return slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
+		parent := h.s.Task(t.Parent)
+		mayBeOwn := t.Parent != "" && (parent == nil || parent.Namespace == t.Namespace)
+		return removed[t.Namespace] && (t.IsTimerOfNamespace() || mayBeOwn)
+	})
+}
 
 // meetsRunningLoop reports whether other work uses the group of a loop that runs, or could notice the copies for its readers.
 func meetsRunningLoop(h *history, e *event) bool {

@@ -52,7 +52,7 @@ func (h *history) restoreBackup() bool {
 	h.s.Settle()
 	r := h.load(h.replicas[0].records)
 	c := &Refounding{Cluster: h.freshID(), Taken: r.state.Today(), Now: r.state.Today() + h.duration("age"), Member: Member{Node: "n1", Key: KeyOf("n1")},
-		NextTime: func(_ *Schedule, after int64) (int64, error) { return (after/second + 1) * second, nil }}
+		Skip: func(_ *Schedule, after int64) (int64, uint64, error) { return (after/second + 1) * second, 1, nil }}
 	c.FailRunning = h.happens("restore that fails running tasks", 2)
 	c.Paused = h.happens("paused restore", 2)
 	if h.tokens["admin"] != "" && h.happens("restore with a new authority", 3) {

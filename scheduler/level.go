@@ -467,6 +467,13 @@ const (
 	// repairedInputs is the level from which the success of an input dismisses its failures in earlier jobs. See
 	// retention_repaired.go.
 	repairedInputs = 12
+	// CountedMisses is the level from which a schedule counts each time that gets no task. See Schedule.Skipped.
+	CountedMisses = 12
+	// endedTimers is the level from which each removal of a namespace ends the tasks that the namespace has sent to
+	// itself, and from which the timers of others refuse a Drop. See namespace_timers.go.
+	endedTimers = 12
+	// RestoredTimers is the level from which an import can bring timers. See namespace_timers_restore.go.
+	RestoredTimers = 12
 )
 
 // RaiseLevel raises the feature level.

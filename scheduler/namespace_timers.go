@@ -3,23 +3,27 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
 
-// The timers of a namespace are its live tasks with a delay or a start time, whoever has submitted them. They are no items, so a
-// removal or a restore leaves them, and a fork lacks them. The task of such a change names them in a remark. A Drop with a Body
-// cancels them instead.
+// The timers of a namespace are its live tasks with a delay or a start time, whoever has submitted them. They are no items, so
+// a restore of a version leaves them, and a fork lacks them. The task of such a change names them in a remark.
+//
+// A timer that outlasts its namespace creates it again. So each removal ends the timers and messages that the namespace has
+// sent to itself. The timers of others may still be wanted, such as a delayed payment. A Drop is refused because of them,
+// unless it has a Body, with which it cancels them too. A method or a transaction cannot ask, and only names them.
 
-// otherTimers has the timers that messageList lacks, by their namespaces: cells, and the calls of clients. The order differs
-// between replicas, and a task can stay after it has ceased to be a timer.
+// otherTimers has the timers and own messages that messageList lacks, by their namespaces: cells, and the calls of clients. The
+// order differs between replicas, and a task can stay after it has ceased to be a timer.
 type otherTimers map[string][]*TaskRecord
 
 func (l otherTimers) add(t *TaskRecord) {
 	isMessage := t.Parent != "" && t.callsMethod()
-	if t.IsTimerOfNamespace() && !isMessage {
+	if t.endsWithTimers() && !isMessage {
 		l[t.Namespace] = append(l[t.Namespace], t)
 		t.timerPlace = int32(len(l[t.Namespace]))
 	}
@@ -147,10 +151,46 @@ func (s *State) remarkOnContent(t *TaskRecord) {
 	}
 }
 
+// removalAllowed refuses a new Drop that would leave timers.
+func (b *batch) removalAllowed(c *Submit, by string) Result {
+	s := b.s
+	if len(c.Body) > 0 || s.Level < endedTimers {
+		return Result{Code: OK}
+	}
+	left := s.pendingIn(c.Namespace, func(t *TaskRecord) bool { return t.IsTimerOfNamespace() && !t.isOwnMessage() })
+	if len(left) == 0 {
+		return Result{Code: OK}
+	}
+	return refuse(Conflict, `namespace %s would return because of %s; to cancel its timers too, run "farm ns remove --cancel %[1]s", or use DropWithTimers in Go`,
+		c.Namespace, s.access.timerList(&TaskRecord{By: by}, left, s.moment()))
+}
+
+// endOwnWork ends the messages that a namespace has sent to itself, because another task removes the namespace.
+func (s *State) endOwnWork(namespace string, remover *TaskRecord) {
+	s.remarkOnEndedRequests(remover, namespace)
+	hadTies := s.retention.ties().clear(namespace)
+	removal := pendingEvent{name: namespace, remover: remover.ID, state: onlyOwn}
+	if s.Level < endedTimers {
+		if !hadTies {
+			return
+		}
+		removal.state = onlyTied
+	}
+	s.cancelCalls(removal, removal.tasksIn(s.messages, s.otherTimers))
+}
+
+// tasksIn returns the tasks that the removal of a namespace is about to cancel, by their Order.
+func (n pendingEvent) tasksIn(messages messageList, others otherTimers) []*TaskRecord {
+	n.upTo = math.MaxUint64
+	list := slices.DeleteFunc(slices.Concat(messages[n.name], others[n.name]), func(t *TaskRecord) bool { return !n.cancels(t) })
+	slices.SortFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
+	return list
+}
+
 // drop carries out a task of the kind Drop.
 func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 	if s.Level < reportedTimers || len(t.Body) == 0 {
-		s.endTies(n.Name, t)
+		s.endOwnWork(n.Name, t)
 		s.clearNamespace(n, t)
 		s.remarkOnRemoval(t, n.Name)
 		return Result{Code: OK}

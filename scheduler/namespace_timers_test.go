@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,6 +120,132 @@ func TestCallKeepsItsMethodVersionAndSender(t *testing.T) {
 		pay, sent := s.state.Task("pay"), s.state.Task("sent")
 		if got := fmt.Sprintf("%s %d, %s %d from %s", pay.Method(), pay.RanVersion(), sent.Method(), sent.RanVersion(), sent.SentFrom()); got != want {
 			t.Errorf("level %d: %q, want %q", level, got, want)
+		}
+	}
+}
+
+// newBusyBank returns a bank whose acct-1 has a timer from a method and one from a cell, and whose acct-2 has one from acct-1.
+func newBusyBank(t *testing.T) *bank {
+	s := newBank(t)
+	s.state.Step(&RaiseLevel{endedTimers})
+	s.want(OK, s.web, methodCall("open", "acct-1", "A.Pay", ""))
+	s.send("open", timer("own", "acct-1"), timer("elsewhere", "acct-2"))
+	s.want(OK, s.web, &Submit{ID: "cell", Namespace: "acct-1", Kind: Run})
+	s.send("cell", &Submit{ID: "cell/1", Namespace: "acct-1", Kind: Run, Delay: 7200 * second})
+	return s
+}
+
+func TestEachRemovalEndsOwnTimers(t *testing.T) {
+	for name, remove := range map[string]func(*bank){
+		"drop": func(s *bank) {
+			s.want(OK, s.deployer("narrow", 0, "other"), &Submit{ID: "end", Namespace: "acct-1", Kind: Drop})
+		},
+		"commit": func(s *bank) {
+			s.want(OK, s.ci, (&Access{Writes: []Write{{Namespace: "acct-1", Drop: true}}}).CommitTask("end"))
+		},
+		"method": func(s *bank) {
+			s.want(OK, s.web, methodCall("end", "acct-1", "A.Pay", ""))
+			s.report("end", Complete{Status: Success, Removes: true})
+		},
+		"drop behind a cell": func(s *bank) {
+			s.want(OK, s.web, &Submit{ID: "busy", Namespace: "acct-1", Kind: Run})
+			s.want(OK, s.web, &Submit{ID: "end", Namespace: "acct-1", Kind: Drop})
+			s.send("busy", &Submit{ID: "busy/1", Namespace: "acct-1", Kind: Run})
+			s.wantState("busy/1", Cancelled)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newBusyBank(t)
+			remove(s)
+			s.wantState("end", Succeeded)
+			s.wantState("own", Cancelled)
+			s.wantState("cell/1", Cancelled)
+			s.wantState("elsewhere", Queued)
+			if n, remark := s.state.Namespace("acct-1"), s.state.Task("end").TimerRemark(); n != nil || remark != "" {
+				t.Errorf("the removal leaves %+v, and says %q", n, remark)
+			}
+		})
+	}
+}
+
+func TestTimersOfOthersRefuseARemoval(t *testing.T) {
+	s := newBusyBank(t)
+	s.want(OK, s.web, timer("asked", "acct-1"))
+	s.want(Conflict, s.web, &Submit{ID: "change", Namespace: "acct-1", Kind: Drop})
+	s.wantState("own", Queued)
+	s.want(OK, s.web, cancellingDrop())
+	s.wantState("asked", Cancelled)
+}
+
+// importOf returns the import of acct-1 with the timers that it has now, as a backup would give it.
+func (s *bank) importOf() *Submit {
+	items := Delta{At: 1, Put: []Item{{Key: "x", Value: []byte("1")}}}
+	c := &Submit{ID: "import", Namespace: "acct-1", Kind: Patch, Body: items.Encode()}
+	for _, t := range s.state.Timers("acct-1") {
+		x, _ := t.ForRestore(s.state.Shift)
+		c.Timers = append(c.Timers, x)
+	}
+	decoded, err := DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return decoded.(*Submit)
+}
+
+// timerFacts describes the timers of acct-1 after a restart.
+func (s *bank) timerFacts() (list []string) {
+	s.state = mustLoad(s.state.settled())
+	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
+		s.t.Error(err)
+	}
+	for _, t := range s.state.Timers("acct-1") {
+		list = append(list, fmt.Sprint(t.ID, " ", t.NotBefore, t.Source(), t.isOwnMessage(), t.By, s.state.retention.ties().holds(t)))
+	}
+	slices.Sort(list)
+	return list
+}
+
+func TestRestoreBringsEachTimerBackOnce(t *testing.T) {
+	for name, removal := range map[string]*Submit{
+		"all have ended": cancellingDrop(),
+		"one is left":    (&Access{Writes: []Write{{Namespace: "acct-1", Drop: true}}}).CommitTask("change"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newBusyBank(t)
+			s.want(OK, s.web, timer("asked", "acct-1"))
+			s.want(OK, s.web, methodCall("arm", "acct-1", "A.Pay", ""))
+			s.report("arm", Complete{Status: Success, Submits: []*Submit{timer("arm/1", "acct-1")}, Timers: []TimerChange{{"expiry", "arm/1"}}})
+			want, restore := s.timerFacts(), s.importOf()
+			s.want(Conflict, s.admin, restore) // the namespace exists
+			s.want(OK, s.ci, removal)
+			s.want(Denied, s.deployer("narrow", 0, "other"), restore)
+			s.want(OK, s.admin, restore)
+			s.want(Duplicate, s.admin, restore)
+			if got := s.timerFacts(); len(want) != 4 || !slices.Equal(got, want) {
+				t.Errorf("the timers are\n%q, want\n%q", got, want)
+			}
+		})
+	}
+}
+
+// A timer that has fired runs again only on request, and never beside its successor.
+func TestRestoreOfATimerThatHasFired(t *testing.T) {
+	for _, again := range []bool{false, true} {
+		s := newBank(t)
+		s.state.Step(&RaiseLevel{RestoredTimers})
+		s.want(OK, s.web, methodCall("open", "acct-1", "A.Pay", ""))
+		s.send("open", timer("open/1", "acct-1"))
+		restore := s.importOf()
+		s.state.Advance(s.state.Clock + 3601*second)
+		s.send("open/1", timer("open/2", "acct-1"))
+		s.want(OK, s.web, &Submit{ID: "end", Namespace: "acct-1", Kind: Drop})
+		if again {
+			restore.Timers[0].Task.Options.At = 0
+		}
+		s.want(OK, s.web, restore)
+		got := s.state.Live("acct-1", "", 9)
+		if again != (len(got) == 1 && got[0].ID == "import/1") || len(got) > 1 {
+			t.Errorf("again=%t: the tasks are %+v", again, got)
 		}
 	}
 }

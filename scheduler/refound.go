@@ -26,8 +26,9 @@ type Refounding struct {
 	Taken, Now  int64 // calendar times of the backup and of the restore
 	FailRunning bool  // running tasks fail, instead of being queued again
 	Paused      bool  // the new farm begins paused, see pause.go; that of a paused farm always does
-	// NextTime returns the first time of a schedule after a calendar time.
-	NextTime func(x *Schedule, after int64) (int64, error)
+	// Skip returns the first time of a schedule after a calendar time, and the number of its times from
+	// Schedule.Next until then.
+	Skip func(x *Schedule, after int64) (next int64, missed uint64, err error)
 
 	Member Member // the only node
 	// Authority, if set, secures the farm anew, and Admin is the key of its only usable token.
@@ -55,7 +56,7 @@ func (s *State) Refound(c *Refounding) error {
 	if c.FailRunning {
 		s.failInterrupted(running)
 	}
-	if err := s.skipGap(c.NextTime); err != nil {
+	if err := s.skipGap(c.Skip); err != nil {
 		return err
 	}
 	s.keepRightsOfNodes()
@@ -116,16 +117,16 @@ func (s *State) failInterrupted(tasks []*TaskRecord) {
 }
 
 // skipGap moves each schedule that is due to its next time in the future.
-func (s *State) skipGap(nextTime func(*Schedule, int64) (int64, error)) error {
+func (s *State) skipGap(skip func(*Schedule, int64) (int64, uint64, error)) error {
 	for _, x := range s.Schedules() {
 		if x.Paused || x.Next > s.Today() {
 			continue
 		}
-		next, err := nextTime(x, max(s.Today(), x.Last))
+		next, missed, err := skip(x, max(s.Today(), x.Last))
 		if err != nil {
 			return fmt.Errorf("schedule %s: %w", x.Name, err)
 		}
-		s.fireSchedule(&FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
+		s.fireSchedule(&FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next, Missed: missed})
 	}
 	return nil
 }

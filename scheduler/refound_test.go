@@ -13,7 +13,7 @@ import (
 
 func refounding(now int64) *Refounding {
 	return &Refounding{Cluster: "new", Taken: second, Now: now, Member: Member{Node: "first", Key: testKey("first")},
-		NextTime: func(_ *Schedule, after int64) (int64, error) { return (after/second + 1) * second, nil }}
+		Skip: func(_ *Schedule, after int64) (int64, uint64, error) { return (after/second + 1) * second, 1, nil }}
 }
 
 func neverStop() error { return nil }

@@ -51,8 +51,8 @@ type Schedule struct {
 	LastTask string // newest submitted task, including those of RunNow
 	Fired    uint64 // number of submitted tasks
 	Problem  string // reason why the newest task could not be submitted, or empty
-	Skipped  uint64 // number of times at which another task had the unique key
-	LastSkip string // Problem at the newest of these times
+	Skipped  uint64 // number of times without a task, outside its own pauses; below CountedMisses only because of the unique key
+	LastSkip string // reason for the newest of these times
 
 	heapIndex heap.Position // position in scheduleList.due; a paused schedule has none
 }
@@ -112,6 +112,7 @@ type FireSchedule struct {
 	From     int64
 	Times    []int64 // ascending, in whole seconds as unix nanoseconds
 	Next     int64
+	Missed   uint64 // number of times from From on that get no task; needs the level CountedMisses, unless it is 0
 }
 
 // AppendTo implements Command.
@@ -134,13 +135,25 @@ func (c *ChangeSchedule) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *FireSchedule) AppendTo(b []byte) []byte {
-	b = wire.AppendString(append(b, cmdFireSchedule), c.Name)
+	w := extensionWriter{out: b}
+	if c.Missed > 0 {
+		w.put(extMissed, wire.AppendUint(nil, c.Missed))
+	}
+	b = wire.AppendString(append(w.out, cmdFireSchedule), c.Name)
 	b = wire.AppendInt(wire.AppendUint(b, c.Revision), c.From)
 	b = wire.AppendUint(b, uint64(len(c.Times)))
 	for _, t := range c.Times {
 		b = wire.AppendInt(b, t)
 	}
 	return wire.AppendInt(b, c.Next)
+}
+
+func (c *FireSchedule) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extMissed {
+		return false
+	}
+	c.Missed = value.Uint()
+	return c.Missed > 0
 }
 
 // readSchedule reads a command about schedules after its type byte.
@@ -423,6 +436,7 @@ func (s *State) fireSchedule(c *FireSchedule) Result {
 	case x == nil || x.Revision != c.Revision || x.Paused || x.Next != c.From:
 		return refuse(Stale, "schedule %s has run or changed in the meantime", c.Name)
 	case len(c.Times) == 0 && c.Next > x.Last && s.Level >= Calendar:
+		x.recordMissed(c.Missed)
 		x.Next = c.Next
 		s.schedules.put(x)
 		return Result{Code: OK}
@@ -438,6 +452,7 @@ func (s *State) fireSchedule(c *FireSchedule) Result {
 		}
 		last = t
 	}
+	x.recordMissed(c.Missed)
 	x.Next = c.Next
 	r := Result{Code: OK}
 	for i := 0; i < len(c.Times) && r.Code == OK; i++ {
@@ -454,9 +469,10 @@ func (s *State) fireAt(x *Schedule, at int64) Result {
 	switch r := s.submitForTime(x, &t, at); {
 	case r.Code == Duplicate && r.Detail != "":
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
-		x.recordSkip(s.Level)
+		x.recordSkip(s.Level >= uniqueSchedules)
 	case r.Code == Duplicate && s.Task(t.ID).By != x.By:
 		x.Problem = fmt.Sprintf("%s: a task of another token has this ID", t.ID)
+		x.recordSkip(s.Level >= CountedMisses)
 	case r.Code == OK, r.Code == Duplicate: // Duplicate: a removed schedule of this name submitted the task
 		x.Fired++
 		x.LastTask, x.Problem = t.ID, ""
@@ -466,9 +482,30 @@ func (s *State) fireAt(x *Schedule, at int64) Result {
 			x.Next = at
 			return r
 		}
+		x.recordSkip(s.Level >= CountedMisses)
 	}
 	x.Last = at
 	return Result{Code: OK}
+}
+
+// recordSkip records the present Problem as a skip. The next run clears only the Problem.
+func (x *Schedule) recordSkip(levelCountsIt bool) {
+	if levelCountsIt {
+		x.Skipped++
+		x.LastSkip = x.Problem
+	}
+}
+
+// recordMissed records the times from Next on that an outage or a restore leaves out.
+func (x *Schedule) recordMissed(times uint64) {
+	if times == 0 {
+		return
+	}
+	x.Skipped += times
+	x.LastSkip = TickID(x.Name, x.Next) + ": the farm has missed this time"
+	if times > 1 {
+		x.LastSkip += fmt.Sprintf(" and %d more", times-1)
+	}
 }
 
 // TickID returns the ID of the task that a schedule submits for a time. It contains the time in

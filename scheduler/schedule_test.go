@@ -222,6 +222,7 @@ func TestScheduleRefused(t *testing.T) {
 func TestScheduleCommands(t *testing.T) {
 	task := &Submit{Kind: Run, Namespace: "n", Body: []byte("b"), Options: &TaskOptions{Timing: Timing{Keep: MinKeep}}}
 	for _, c := range []Command{
+		&FireSchedule{Name: "s", Revision: 1, From: 2, Next: 9, Missed: 7},
 		&PutSchedule{Name: "s", Spec: "x", Zone: "z", CatchUp: CatchUpOne, Task: task, Next: 5, Replace: true},
 		&ChangeSchedule{Name: "s", Change: Resume, Next: 7, ID: "i"},
 		&FireSchedule{Name: "s", Revision: 3, From: 4, Times: []int64{5, 6}, Next: 7},

@@ -40,11 +40,3 @@ func (k *uniqueKeys) setScheduled(key string, period scheduledPeriod) {
 		k.put(key, &h)
 	}
 }
-
-// recordSkip records the present Problem as a skip. The next run clears only the Problem.
-func (x *Schedule) recordSkip(level uint64) {
-	if level >= uniqueSchedules {
-		x.Skipped++
-		x.LastSkip = x.Problem
-	}
-}

@@ -74,3 +74,18 @@ func TestScheduleSharesItsKeyWithClients(t *testing.T) {
 		t.Errorf("after a skip and a run, the schedule is %+v", x)
 	}
 }
+
+func TestMissedTimesCountOnce(t *testing.T) {
+	s := newSecuredState(t)
+	s.want(OK, "", &RaiseLevel{CountedMisses})
+	first := (s.state.Today()/second + 1) * second
+	s.want(OK, s.admin, &PutSchedule{Name: "rent", CatchUp: CatchUpOne, Next: first, Task: &Submit{Kind: Run}})
+	s.state.Advance(s.state.Clock + 10*second)
+	fire := &FireSchedule{Name: "rent", Revision: s.state.Schedule("rent").Revision, From: first, Times: []int64{first + 3*second}, Next: first + 60*second, Missed: 3}
+	s.want(OK, "", fire)
+	s.want(Stale, "", fire)
+	x := mustLoad(s.state.settled()).Schedule("rent")
+	if x.Fired != 1 || x.Skipped != 3 || x.LastSkip != TickID("rent", first)+": the farm has missed this time and 2 more" {
+		t.Errorf("the schedule is %+v", x)
+	}
+}

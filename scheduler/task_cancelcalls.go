@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// The removal of a deployment cancels all its calls, and a method that removes its namespace cancels the messages that the
+// The removal of a deployment cancels all its calls, and the removal of a namespace cancels the messages that the
 // namespace has sent to itself. A Drop can cancel those and all timers. A pending event describes each of them.
 // It stays in pending.cancelled until the last of its calls has ended.
 
@@ -15,26 +15,34 @@ const fewCalls = 8
 // The states in the pending event of a Drop.
 const (
 	withTimers = 1 // it cancels all timers
-	onlyTied   = 8 // it cancels the named timers and the replies
+	onlyTied   = 8 // it cancels the named timers and the replies; only below the level endedTimers
+	onlyOwn    = 9 // it cancels the messages of the namespace to itself, except for those that a loop runs or ends
 )
 
 // cancels reports whether a task belongs to a cancellation.
 func (n *pendingEvent) cancels(t *TaskRecord) bool {
-	if n.state == withTimers {
-		return t.Order <= n.upTo && t.Namespace == n.name && t.endsWithTimers()
-	}
-	if t.Order > n.upTo || !t.callsMethod() || !matches(n.name, t.Namespace) {
+	switch {
+	case t.Order > n.upTo:
 		return false
-	}
-	if n.state == onlyTied {
+	case n.remover == "":
+		return t.callsMethod() && matches(n.name, t.Namespace)
+	case t.Namespace != n.name:
+		return false
+	case n.state == withTimers:
+		return t.endsWithTimers()
+	case n.state == onlyTied:
 		return t.Source().Tied()
+	case n.state == onlyOwn:
+		isRemover := t.ID == n.remover // a transaction has not ended when it removes a namespace
+		belongsToLoop := t.link() != nil && t.link().inLoop && !t.Source().Tied()
+		return t.isOwnMessage() && !isRemover && !belongsToLoop
 	}
-	return n.remover == "" || t.Options.ownMessage
+	return t.isOwnMessage()
 }
 
 // isOwnRemoval reports whether a method has removed its own namespace.
 func (n *pendingEvent) isOwnRemoval() bool {
-	return n.remover != "" && n.state != onlyTied && n.state != withTimers
+	return n.remover != "" && n.state == 0
 }
 
 func (n *pendingEvent) cause() string {

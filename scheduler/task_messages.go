@@ -1,10 +1,5 @@
 package scheduler
 
-import (
-	"cmp"
-	"slices"
-)
-
 // messageList has the live calls of methods that other tasks have submitted, by their namespaces. Unlike a line, it includes
 // the timers. The order within a namespace differs between replicas, so a rule must sort them.
 type messageList map[string][]*TaskRecord
@@ -33,14 +28,17 @@ func (l messageList) remove(t *TaskRecord) {
 	l[t.Namespace] = list[:last]
 }
 
-// markOwnMessage marks a new subtask if a method sends it to its own namespace. The record of the parent expires long before
+// markOwnMessage marks a new subtask if a task sends it to its own namespace. The record of the parent expires long before
 // a yearly timer, so it cannot tell that later.
 func (d *namespaceStore) markOwnMessage(t, parent *TaskRecord, level uint64) {
-	betweenMethods := t.callsMethod() && parent.callsMethod()
-	if level >= Deployments && betweenMethods && t.Namespace == parent.Namespace {
-		t.Options.ownMessage = true
+	if t.Namespace == "" || t.Namespace != parent.Namespace {
+		return
 	}
-	if level >= finalAnswers && t.isOwnMessage() && d.stamp(t.Namespace).Version > 0 {
+	betweenMethods := t.callsMethod() && parent.callsMethod()
+	if (level >= Deployments && betweenMethods) || (level >= endedTimers && t.Job == "") {
+		t.options().ownMessage = true
+	}
+	if level >= finalAnswers && betweenMethods && d.stamp(t.Namespace).Version > 0 {
 		t.Options.caller |= callerHasItems
 	}
 }
@@ -75,9 +73,8 @@ func (s *State) removeOwnNamespace(t *TaskRecord) {
 	}
 	s.clearNamespace(n, t)
 	n.Created = s.Clock // of the next namespace with this name, if the record stays
-	own := slices.DeleteFunc(slices.Clone(s.messages[n.Name]), func(x *TaskRecord) bool { return !x.Options.ownMessage })
-	slices.SortFunc(own, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
-	s.cancelCalls(pendingEvent{name: n.Name, remover: t.ID}, own)
+	removal := pendingEvent{name: n.Name, remover: t.ID}
+	s.cancelCalls(removal, removal.tasksIn(s.messages, s.otherTimers))
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)
 	s.access.auditDrop(t, n.Name, s.moment())

@@ -13,7 +13,7 @@ type runState struct {
 	outsiders      outsiders       // see access_outsiders.go
 	caller         callerTraits    // see task_answer.go
 	standing       standing        // see transaction_held.go
-	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
+	ownMessage     bool            // its parent has run in the same namespace, see task_messages.go
 	startsLate     bool            // the task has had a delay or a start time, see TaskRecord.startsLate
 	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
 	sentUnordered  bool            // see TaskRecord.SentUnordered

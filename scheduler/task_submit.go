@@ -51,6 +51,14 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
+	if c.Kind == Drop {
+		if r := s.newBatch().removalAllowed(c, by); r.Code != OK {
+			return r
+		}
+	}
+	if len(c.Timers) > 0 {
+		return s.newBatch().importWithTimers(c, replaced, by)
+	}
 	s.retention.freeID(replaced, s.moment())
 	t := s.createTask(c, nil, by)
 	s.jobs.applyFingerprint(t, s.Level)

@@ -1,9 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
-	"slices"
-
 	"farm/internal/wire"
 	"farm/internal/work/source"
 )
@@ -173,17 +170,6 @@ func (t *TaskRecord) isOwed() bool { return t.State == Cancelled && t.Source().O
 
 // Owes reports whether a task is a cancelled reply for which its object still waits.
 func (s *State) Owes(t *TaskRecord) bool { return t.isOwed() && s.retention.ties().holds(t) }
-
-// endTies ends the named timers and the replies of a namespace that a task removes.
-func (s *State) endTies(namespace string, remover *TaskRecord) {
-	s.remarkOnEndedRequests(remover, namespace)
-	if !s.retention.ties().clear(namespace) {
-		return
-	}
-	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.Source().Tied() })
-	slices.SortFunc(tied, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
-	s.cancelCalls(pendingEvent{name: namespace, remover: remover.ID, state: onlyTied}, tied)
-}
 
 // markEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
 func (l tieRecords) markEnded(t *TaskRecord) {

@@ -195,7 +195,7 @@ func (s *State) applyWrites(t *TaskRecord, a *Access) {
 // dropInCommit removes a namespace for a transaction. conflict has checked that no other task is first in its line, so
 // none runs there. The tasks that wait in the line continue in an empty namespace, as after a task of the kind Drop.
 func (s *State) dropInCommit(t *TaskRecord, name string) {
-	s.endTies(name, t)
+	s.endOwnWork(name, t)
 	n := s.namespaces.get(name)
 	if n == nil || !n.Exists() {
 		return

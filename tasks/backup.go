@@ -56,7 +56,7 @@ func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 	return nil
 }
 
-// Unpause ends the pause of a farm that was restored with the option Paused of package backup.
+// Unpause ends the pause of a farm that package backup has restored.
 // Everything that has become due then happens, as after an outage. Paused queues and schedules stay
 // paused. Unpause needs the role admin, and does nothing if the farm is not paused.
 func (c *Client) Unpause(ctx context.Context) error {

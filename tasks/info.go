@@ -662,6 +662,8 @@ type Status struct {
 	Full string
 	// RestoredFrom is the time of the backup from which the farm was created; zero for other farms.
 	RestoredFrom time.Time
+	// Time is the present time of the farm's calendar; zero if no node has stated it.
+	Time time.Time
 
 	Security Security
 	// Problems has only those of the nodes unless Examined is true.
@@ -752,6 +754,9 @@ func newStatus(s *api.Status) *Status {
 		out.Nodes = append(out.Nodes, NodeStatus{ID: n.Id, Raft: n.Raft, API: n.Api, PID: int(n.Pid), Role: n.Role, Voter: n.Voter,
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
 			ClockAhead: time.Duration(n.ClockAhead), SinceRestart: time.Duration(n.SinceRestart)})
+		if n.Reachable && n.Clock != 0 {
+			out.Time = unixTime(n.Clock - n.ClockAhead)
+		}
 	}
 	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), cargo.FileSpace(s)
 	out.Retention = newRetention(s.GetRetention())

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
 	"farm/namespace/value"
@@ -186,14 +187,14 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 }
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
-// before. Its timers without a name stay, and can create it again; Drop logs a warning that names them. So do Restore
-// and Fork, which neither change nor copy timers. The error is ErrConflict if a loop runs in the namespace.
+// before. The timers and messages that the namespace has sent to itself end with it. The error is ErrConflict
+// if others have set timers there, which would create it again, or if a loop runs in the namespace.
 func (n *Namespace) Drop(ctx context.Context) error {
 	return n.drop(ctx, false)
 }
 
-// DropWithTimers is like Drop, but the same commit cancels the timers of the namespace, and the messages that its methods have
-// sent to it. The token must apply to all of them.
+// DropWithTimers is like Drop, but the same commit also cancels the timers that others have set for the
+// namespace. The token must apply to all its timers.
 func (n *Namespace) DropWithTimers(ctx context.Context) error {
 	return n.drop(ctx, true)
 }
@@ -272,19 +273,29 @@ func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
 // Import creates the namespace from exported items. Errors include ErrConflict if the namespace
 // exists, and ErrLimit.
 func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
-	if err := n.check(); err != nil {
-		return err
-	}
-	q := &api.ImportNamespace{Id: NewID(), Namespace: n.name}
-	var err error
-	if q.Items, err = n.importItems(ctx, slices.Sorted(maps.Keys(items)), items); err != nil {
-		return fmt.Errorf("import into %s: %w", n.name, err)
-	}
-	if err := n.writeOrForget(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}}); err != nil {
+	if err := n.ImportWithTimers(ctx, items, nil, nil); err != nil {
 		return err
 	}
 	n.remarkOnImport(ctx)
 	return nil
+}
+
+// ImportWithTimers is like Import, but also creates timers, whose programs and arguments consist of the chunks.
+//
+// It serves farm's own tools. Other programs have RestoreNamespace in package backup.
+func (n *Namespace) ImportWithTimers(ctx context.Context, items map[string][]byte, timers []*api.RestoredTimer, chunks []chunk.Chunk) error {
+	if err := n.check(); err != nil {
+		return err
+	}
+	q := &api.ImportNamespace{Id: NewID(), Namespace: n.name, Timers: timers}
+	var err error
+	if q.Items, err = n.importItems(ctx, slices.Sorted(maps.Keys(items)), items); err == nil {
+		err = n.c.uploadChunks(ctx, chunks)
+	}
+	if err != nil {
+		return fmt.Errorf("import into %s: %w", n.name, err)
+	}
+	return n.writeOrForget(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}})
 }
 
 // NamespaceInfo describes a namespace.

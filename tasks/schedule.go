@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,8 +19,8 @@ type CatchUp string
 
 // Values of Schedule.CatchUp.
 const (
-	CatchUpNone CatchUp = "none" // skip them; the default
-	CatchUpOne  CatchUp = "one"  // submit the task once, for the newest of them
+	CatchUpNone CatchUp = "none" // skip them
+	CatchUpOne  CatchUp = "one"  // submit the task once, for the newest of them; the default
 	CatchUpAll  CatchUp = "all"  // submit the task for each of them
 )
 
@@ -38,7 +39,7 @@ type Schedule struct {
 	Spec string
 	// Zone is the time zone of Spec, such as "Europe/Berlin". Empty: UTC.
 	Zone string
-	// CatchUp is the policy for missed times.
+	// CatchUp is the policy for missed times. Empty: CatchUpOne, but an existing schedule keeps its own.
 	CatchUp CatchUp
 	// Task is the task to submit. Its ID, Job, At, Deadline and After must be empty.
 	Task Task
@@ -65,8 +66,9 @@ type ScheduleInfo struct {
 	// SharedBytes is the size of the shared files of a program or command. Task does not list them, but it
 	// keeps them if it is submitted again without Shared and Files.
 	SharedBytes int64
-	// Skipped is the number of times at which another task had the unique key, and LastSkip is the
-	// Problem at the newest of them. Farms count these times from feature level 9 on.
+	// Skipped is the number of times that got no task: the farm has missed them, another task had the unique
+	// key, or the submission was refused. LastSkip is the reason for the newest of them. The times of a
+	// pause do not count, and farms below feature level 12 count only those of the unique key.
 	Skipped  int
 	LastSkip string
 }
@@ -91,12 +93,29 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
 	msg.Id = ""
+	if s.CatchUp == "" {
+		if s.CatchUp, err = c.defaultCatchUp(ctx, s.Name); err != nil {
+			return nil, err
+		}
+	}
 	r, err := c.doTask(ctx, &task, msg, &api.Call{Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Replace: s.Replace,
 		Schedule: &api.Schedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: string(s.CatchUp), Task: msg}}}})
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
 	return newSchedule(r.GetSchedule()), nil
+}
+
+// defaultCatchUp returns the policy for a request without one. A leader of release 0.11 would choose CatchUpNone.
+func (c *Client) defaultCatchUp(ctx context.Context, name string) (CatchUp, error) {
+	old, err := c.GetSchedule(ctx, name)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return CatchUpOne, nil
+	case err != nil:
+		return "", err
+	}
+	return old.CatchUp, nil
 }
 
 // GetSchedule returns a schedule.

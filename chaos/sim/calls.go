@@ -270,6 +270,7 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 		c.w.after(settling, func() { o.follow(advice{text: remark, task: by.id}) })
 	}
 	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0
+	endsOwn := closes || (removes && c.state.Level >= scheduler.RestoredTimers)
 	var left []string
 	for _, k := range c.calls {
 		isTied, isOwn := k.call.isTied(), k.call.sender == k.namespace
@@ -278,7 +279,7 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 		}
 		switch {
 		case k.namespace != by.namespace:
-		case removes && isTied, closes && isOwn, endsTimers && k.call.isTimer:
+		case removes && isTied, endsOwn && isOwn, endsTimers && k.call.isTimer:
 			k.call.unwanted, k.call.mustEnd = isTied, "task "+by.id+" has removed its object"
 		case k.final == 0 && k.due > c.clock && k.highest == 0 && k.call.mustEnd == "":
 			left = append(left, k.id)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"farm/scheduler"
@@ -210,9 +211,26 @@ func (c *checker) followResumption(k *expectedTask) {
 	c.taskRetried(k.id)
 }
 
+// endsWithItsNamespace reports whether a task is a message of a namespace to itself, and that namespace is being removed.
+func (c *checker) endsWithItsNamespace(k *expectedTask) bool {
+	sender := c.tasks[k.id[:max(strings.LastIndex(k.id, "/"), 0)]]
+	if sender == nil || sender.namespace != k.namespace || k.step.loop != nil {
+		return false
+	}
+	for _, other := range c.tasks {
+		if other.kind == scheduler.Drop && other.namespace == k.namespace && other.final == 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // stepTaskEnded follows a part or message that became final.
 func (c *checker) stepTaskEnded(k *expectedTask) {
 	x := k.step
+	if k.final == scheduler.Cancelled && c.endsWithItsNamespace(k) {
+		k.givenUp = true
+	}
 	if k.final == scheduler.Cancelled && !k.givenUp && !x.isGivenUp() {
 		c.w.fail("once", "task %s of step %s was cancelled without a reason", k.id, x.id)
 	}

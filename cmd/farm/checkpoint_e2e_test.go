@@ -231,6 +231,8 @@ func TestCheckpointsOfCells(t *testing.T) {
 		if r := runProcess(t, to, file, "restore", "--interrupted=queue", "-"); r.code != 0 {
 			t.Fatalf("%+v", r)
 		}
-		startCheckpointFarm(t, to).wantValue("long", "1")
+		restored := startCheckpointFarm(t, to)
+		restored.must(restored.Unpause(t.Context()))
+		restored.wantValue("long", "1")
 	})
 }

@@ -148,6 +148,7 @@ func (f deployFolder) checkRestored() {
 		f.Fatalf("restore: %+v", r)
 	}
 	startFarm(f.T, to.dir)
+	to.expect("restore --unpause", 0)
 	to.expect("submit --ns acct-1 --call Account.Settings", 0, `"one 1!"`)
 	to.expect("deployment rollback --force --to 2 acct-*", 0, "version 4 (rollback to 2)\n")
 	to.expect(`submit --ns acct-1 --call Account.Deposit --json-input [1,"y"]`, 0, "102\n")

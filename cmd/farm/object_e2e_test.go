@@ -74,12 +74,18 @@ func TestToolsExplainAnObject(t *testing.T) {
 
 	const timer = "1 timer: remind (Order.Remind)"
 	f.expect("backup saved", 0)
-	for _, line := range []string{"ns fork order-17 order-18,order-19", "ns restore --version 1 order-17", "ns export order-17 x.farm", "ns remove order-17", "ns import order-17 x.farm"} {
+	for _, line := range []string{"ns fork order-17 order-18,order-19", "ns restore --version 1 order-17", "ns export order-17 x.farm"} {
 		f.expect(line, 0, timer)
 	}
-	f.expect("ns remove --cancel order-17", 0, "has cancelled "+timer)
+	f.expect("submit --ns order-17 --id asked --delay 1h --detach --call Order.Remind", 0)
+	f.expect("ns remove order-17", exitRefused, "1 timer: asked", "farm ns remove --cancel order-17")
+	f.expect("ns remove --cancel order-17", 0, "has cancelled 2 timers")
 	prints("task list --state queued", "")
-	f.expect("restore --ns order-17 saved", 0, timer, "order-17 has no timer")
+	f.expect("ns import order-17 x.farm", 0, "order-17 has no timer")
+	f.expect("ns remove order-17", 0)
+	f.expect("restore --ns order-17 saved", 0)
+	prints("task list --state queued -o {{.id}}", "remind\n")
+	f.expect("ns remove order-17", 0)
 
 	f.expect("call --messages order-20 Order.Ask", 0)
 	if out := f.expect("ns show order-20", 0, "Order.Remind (timer expiry)").out; strings.Contains(out, "failed") {

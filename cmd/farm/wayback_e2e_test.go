@@ -226,8 +226,7 @@ func TestWayBackAfterAnExpiry(t *testing.T) {
 		}
 	})
 	w.save("--data", localDir)
-	w.run("restore", "farm.backup").has(t, bug.ExitCode, "panicked while it prepared the restored farm", "farm restore --paused")
-	w.run("restore", "--paused", "farm.backup").has(t, exitDone)
+	w.run("restore", "farm.backup").has(t, exitDone, "farm restore --unpause")
 	w.start()
 	w.run("task", "cancel", "doomed").has(t, exitDone)
 	w.checkAndContinue()

@@ -23,8 +23,12 @@ const missedAfter = time.Minute
 // catchUpNames contains the names of the policies in the API.
 var catchUpNames = []string{scheduler.CatchUpNone: "none", scheduler.CatchUpOne: "one", scheduler.CatchUpAll: "all"}
 
-func catchUpOf(name string) (scheduler.CatchUp, error) {
-	i := slices.Index(catchUpNames, cmp.Or(name, "none"))
+// catchUpOf returns the policy of a request. Without a name, an existing schedule keeps its own. old can be nil.
+func catchUpOf(name string, old *scheduler.Schedule) (scheduler.CatchUp, error) {
+	if name == "" && old != nil {
+		return old.CatchUp, nil
+	}
+	i := slices.Index(catchUpNames, cmp.Or(name, "one"))
 	if i < 0 {
 		return 0, fmt.Errorf("unknown catch-up policy %s: use none, one or all", names.Quote(name))
 	}
@@ -54,6 +58,11 @@ func (p schedulePlan) after(t int64) int64 {
 		return t + int64(100*365*24*time.Hour)
 	}
 	return next.UnixNano()
+}
+
+// count returns the number of times from first on, and before end.
+func (p schedulePlan) count(first, end int64) uint64 {
+	return p.spec.Count(time.Unix(0, first).In(p.zone), time.Unix(0, end))
 }
 
 // due returns the times for which a schedule must fire now, and its next time afterwards. first
@@ -106,19 +115,36 @@ const maxFiredBytes = 4 * scheduler.MaxBodyBytes
 
 // FireSchedule returns the command that fires a schedule for its due times. It returns an error if this
 // build cannot read the schedule.
-func FireSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, error) {
+func FireSchedule(x *scheduler.Schedule, now int64, level uint64) (*scheduler.FireSchedule, error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
 		return nil, err
 	}
 	c := &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next}
 	c.Times, c.Next = p.due(x.CatchUp, x.Next, now)
+	if level >= scheduler.CountedMisses {
+		firstRun := c.Next
+		if len(c.Times) > 0 {
+			firstRun = c.Times[0]
+		}
+		c.Missed = p.count(x.Next, firstRun)
+	}
 	// Each task stores the body, and the log cannot divide a command. The other times stay due.
 	fitting := maxFiredBytes / max(len(x.Task.Body), 1)
 	if x.CatchUp == scheduler.CatchUpAll && len(c.Times) > fitting {
 		c.Times, c.Next = c.Times[:fitting], c.Times[fitting]
 	}
 	return c, nil
+}
+
+// SkipSchedule is scheduler.Refounding.Skip.
+func SkipSchedule(x *scheduler.Schedule, after int64) (next int64, missed uint64, err error) {
+	p, err := newPlan(x.Spec, x.Zone)
+	if err != nil {
+		return 0, 0, err
+	}
+	next = p.after(after)
+	return next, p.count(x.Next, next), nil
 }
 
 // RewindSchedule returns the command that gives a schedule an earlier next time, after the calendar was
@@ -171,7 +197,7 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	if err != nil {
 		return nil, err
 	}
-	catchUp, err := catchUpOf(s.CatchUp)
+	catchUp, err := catchUpOf(s.CatchUp, old)
 	if err != nil {
 		return nil, err
 	}
@@ -218,17 +244,21 @@ func changeSchedule(q *api.ChangeSchedule, x *scheduler.Schedule, now int64) (*s
 	return c, nil
 }
 
-// schedule describes a schedule for clients. Its task has the options of the original request,
-// except for times that were computed from the log time.
-func schedule(x *scheduler.Schedule) *api.Schedule {
-	t := x.Task
+// requestFor returns the request of a submission, without its ID, dates and dependencies.
+func requestFor(t *scheduler.Submit) *api.Submit {
 	v := requestOf(t.Options)
 	fromCommand.Copy(v, t)
 	v.Namespace, v.Work, v.Attached = t.Namespace, &api.Work{}, Attachments(attachedTo(t.Options))
 	if err := proto.Unmarshal(t.Body, v.Work); err != nil {
 		v.Work = nil
 	}
-	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: v, Paused: x.Paused, Created: x.Created,
+	return v
+}
+
+// schedule describes a schedule for clients. Its task has the options of the original request,
+// except for times that were computed from the log time.
+func schedule(x *scheduler.Schedule) *api.Schedule {
+	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: requestFor(x.Task), Paused: x.Paused, Created: x.Created,
 		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By,
 		Skipped: x.Skipped, LastSkip: x.LastSkip}
 }

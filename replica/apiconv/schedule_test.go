@@ -57,10 +57,41 @@ func TestLargeScheduleCatchesUpInPortions(t *testing.T) {
 	const hour = int64(time.Hour)
 	x := &scheduler.Schedule{Spec: "0 * * * *", CatchUp: scheduler.CatchUpAll, Next: hour, Task: &scheduler.Submit{Body: make([]byte, 1_000_000)}}
 	for _, want := range [][]int64{{hour, 2 * hour, 3 * hour, 4 * hour}, {5 * hour, 6 * hour}} {
-		c, err := FireSchedule(x, 6*hour)
+		c, err := FireSchedule(x, 6*hour, scheduler.NewestLevel)
 		if err != nil || !slices.Equal(c.Times, want) {
 			t.Fatalf("got %+v, %v, want the times %v", c, err, want)
 		}
 		x.Next = c.Next
+	}
+}
+
+// After an outage from before 5:00 until 8:30, each of the four hours gets a task or counts as missed.
+func TestMissedTimesAreCounted(t *testing.T) {
+	const hour = int64(time.Hour)
+	for policy, want := range map[scheduler.CatchUp]uint64{scheduler.CatchUpNone: 4, scheduler.CatchUpOne: 3, scheduler.CatchUpAll: 0} {
+		for _, spec := range []string{"0 * * * *", "@every 1h"} {
+			x := &scheduler.Schedule{Spec: spec, CatchUp: policy, Next: 5 * hour, Task: &scheduler.Submit{}}
+			c, err := FireSchedule(x, 8*hour+hour/2, scheduler.CountedMisses)
+			if err != nil || c.Missed != want || len(c.Times) != 4-int(want) {
+				t.Errorf("%s with policy %d: %+v, %v", spec, policy, c, err)
+			}
+			if c, _ := FireSchedule(x, 8*hour+hour/2, scheduler.CountedMisses-1); c.Missed != 0 {
+				t.Error("nodes of the last release cannot read the number")
+			}
+		}
+	}
+}
+
+func TestDefaultCatchUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		old  *scheduler.Schedule
+		want scheduler.CatchUp
+	}{
+		"new":    {nil, scheduler.CatchUpOne},
+		"stored": {&scheduler.Schedule{CatchUp: scheduler.CatchUpNone}, scheduler.CatchUpNone},
+	} {
+		if got, err := catchUpOf("", c.old); err != nil || got != c.want {
+			t.Errorf("a %s schedule gets %d: %v", name, got, err)
+		}
 	}
 }

@@ -35,6 +35,11 @@ func Command(c scheduler.Command, now Clock) *Refusal {
 	case *scheduler.As:
 		return Command(c.Command, now)
 	case *scheduler.Submit:
+		for _, timer := range c.Timers {
+			if r := task(timer.Task, now); r != nil {
+				return r
+			}
+		}
 		return cmp.Or(name(names.ID, "task ID", c.ID), task(c, now))
 	case *scheduler.OpenJob:
 		return cmp.Or(name(names.ID, "job ID", c.ID), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))

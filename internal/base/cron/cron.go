@@ -273,3 +273,17 @@ func (z *zone) transition(lo, hi int64) int64 {
 	}
 	return hi
 }
+
+// MaxCounted is the number at which Count gives up, except for "@every D".
+const MaxCounted = 100_000
+
+// Count returns the number of times from first on, which must be one of them, and before end.
+func (s *Spec) Count(first, end time.Time) (n uint64) {
+	if s.every > 0 && first.Before(end) {
+		return uint64((end.Sub(first)-1)/s.every) + 1
+	}
+	for t := first; !t.IsZero() && t.Before(end) && n < MaxCounted; t = s.Next(t) {
+		n++
+	}
+	return n
+}

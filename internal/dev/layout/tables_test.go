@@ -116,7 +116,7 @@ var places = []place{
 	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/run/sandbox")},
 	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/base/net/ports"}},
 	{pkg: "coord"},
-	{pkg: "backup", uses: shared("replica", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
+	{pkg: "backup", uses: shared("replica", "replica/apiconv", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
 	{pkg: "dashboard", uses: []string{"tasks", "internal/base/sys/budget", "internal/base/sys/headroom", "internal/work/awaited", "internal/work/caution", "internal/work/trouble", "internal/work/source", "internal/work/remark", "internal/work/straggler", "internal/work/wording", "internal/command/argv", "internal/work/names", "internal/base/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},

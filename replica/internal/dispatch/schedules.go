@@ -69,7 +69,9 @@ const roomPause = time.Second
 func (d *Dispatcher) fireDue(now int64) {
 	pausing := d.store.Clock.LogTime() < d.lackedRoom.Load()+int64(roomPause)
 	var due []scheduler.Schedule
+	var level uint64
 	d.store.FSM.View(func(s *scheduler.State) {
+		level = s.Level
 		for _, x := range s.Schedules() {
 			isDue := !x.Paused && x.Next <= now
 			if isDue && (x.Problem == "" || !pausing) {
@@ -78,7 +80,7 @@ func (d *Dispatcher) fireDue(now int64) {
 		}
 	})
 	for i := range due {
-		c, err := apiconv.FireSchedule(&due[i], now)
+		c, err := apiconv.FireSchedule(&due[i], now, level)
 		if err != nil { // a newer version of farm created the schedule
 			d.logUnreadable(&due[i], err)
 			continue

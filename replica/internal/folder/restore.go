@@ -26,7 +26,7 @@ type Restoration struct {
 	Paused      bool
 	Secret      *credential.Token
 	KeepTokens  bool
-	Inspect     func(*scheduler.State)
+	Inspect     func(*scheduler.State) (pauses bool)
 }
 
 // Restore fills a data folder from the snapshot of a backup. After an error the folder has no data.
@@ -52,7 +52,7 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 // refound gives a loaded backup a new identity, and writes the other files of its node.
 func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skippedRuns) error {
 	if c.Inspect != nil {
-		m.View(c.Inspect)
+		m.View(func(s *scheduler.State) { c.Paused = c.Inspect(s) || c.Paused })
 	}
 	me := newIdentity(c.ID)
 	keys, err := security.OpenKeyring(c.Data, me.ID, c.Secret)
@@ -60,7 +60,7 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skip
 		return err
 	}
 	farm := &scheduler.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		Paused: c.Paused, NextTime: skipped.nextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
+		Paused: c.Paused, Skip: skipped.skip, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
 			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)

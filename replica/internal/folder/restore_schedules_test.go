@@ -17,11 +17,12 @@ func TestSkippedRunsAreCounted(t *testing.T) {
 	}{
 		{"0 * * * *", 0, "skips 1 run from 2027-01-04T09:00:00Z"},
 		{"0 * * * *", 4*time.Hour + time.Minute, `schedule meter skips 5 runs from 2027-01-04T09:00:00Z until the restore; for each one that is missing, "farm cron run-now meter"`},
-		{"@every 1s", 1000 * time.Hour, "skips more than 100000 runs"},
+		{"@every 1s", 1000 * time.Hour, "skips 3600001 runs"},
+		{"* * * * *", 2000 * time.Hour, "skips at least 100000 runs"},
 	} {
 		var r skippedRuns
 		now := first.Add(c.gap).UnixNano()
-		next, err := r.nextTime(&scheduler.Schedule{Name: "meter", Spec: c.spec, Zone: "UTC", Next: first.UnixNano()}, now)
+		next, _, err := r.skip(&scheduler.Schedule{Name: "meter", Spec: c.spec, Zone: "UTC", Next: first.UnixNano()}, now)
 		if err != nil || next <= now || len(r.lines) != 1 || !strings.Contains(r.lines[0], c.want) {
 			t.Errorf("%+v: got %q, %d and %v", c, r.lines, next, err)
 		}

@@ -15,21 +15,28 @@ import (
 func (n *Service) submitNamespaceTask(c *route.Call, q interface {
 	GetId() string
 	GetNamespace() string
-}, kind scheduler.Kind, body []byte) {
-	n.submitAndWait(c, &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body}, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
+}, kind scheduler.Kind, body []byte, timers ...scheduler.RestoredTimer) {
+	cmd := &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body, Timers: timers}
+	n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
 }
 
 // importItems creates a namespace with the given items. The change fits only a namespace that
 // does not exist. Clients send the chunks of large items before the request.
 func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
-	loop := ""
+	loop, level := "", uint64(0)
 	n.store.FSM.View(func(s *scheduler.State) {
+		level = s.Level
 		if versionOf(s, q.GetNamespace()) > 0 && s.Task(q.GetId()) == nil {
 			loop = s.Membership(q.GetNamespace()).Loop
 		}
 	})
 	if loop != "" {
 		c.Refuse(scheduler.RefuseReplacement(loop, q.GetNamespace()))
+		return
+	}
+	timers, err := apiconv.RestoredTimers(q.GetTimers(), level)
+	if err != nil {
+		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
 	change := scheduler.Delta{At: 1}
@@ -59,7 +66,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 			n.router.Retry(c, err)
 			return
 		}
-		n.submitNamespaceTask(c, q, task.Kind, task.Body)
+		n.submitNamespaceTask(c, q, task.Kind, task.Body, timers...)
 	})
 }
 

@@ -111,7 +111,7 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 			n.router.Retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
 			n.waitForKeyOwner(c, cmd, r.Detail)
-		case r.Code == scheduler.Missing && cmd.Kind != scheduler.Run:
+		case r.Code == scheduler.Missing && cmd.Kind != scheduler.Run && cmd.Timers == nil:
 			n.router.Forward(c) // the task's chunks have expired: start again
 		default:
 			n.refusedSubmit(c, r)

@@ -251,6 +251,7 @@ type inventoryJSON struct {
 	Namespaces int             `json:"namespaces" about:"number of namespaces"`
 	Schedules  int             `json:"schedules" about:"number of schedules"`
 	Tasks      view.CountsJSON `json:"tasks" about:"numbers of tasks"`
+	Paused     bool            `json:"paused,omitempty" about:"whether the restored farm begins paused"`
 }
 
 func jsonBackup(d *backup.Description, file string) BackupJSON {
@@ -260,6 +261,6 @@ func jsonBackup(d *backup.Description, file string) BackupJSON {
 
 func jsonInventory(v *backup.Inventory, file string) BackupJSON {
 	out := jsonBackup(&v.Description, file)
-	out.Content = &inventoryJSON{v.Namespaces, v.Schedules, view.CountsJSON(v.Tasks)}
+	out.Content = &inventoryJSON{Namespaces: v.Namespaces, Schedules: v.Schedules, Tasks: view.CountsJSON(v.Tasks), Paused: v.Paused}
 	return out
 }

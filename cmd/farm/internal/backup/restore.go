@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -13,21 +14,24 @@ import (
 	"farm/backup"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/command/argv"
 	"farm/tasks"
 )
 
 func (a *actions) restoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "create a new farm from a backup, or bring back one namespace",
-		UsageText: "farm restore --data DIR [--secret FILE | --keep-tokens] [flags] FILE\nfarm restore [--dir .farm] [flags] FILE\nfarm restore --ns NS [--as NS] [flags] FILE\n" +
-			"farm restore --unpause [flags]",
+		UsageText: "farm restore --data DIR [--secret FILE | --keep-tokens] [flags] FILE\nfarm restore [--dir .farm] [flags] FILE\nfarm restore --ns NS [--as NS | --timers WHICH] [flags] FILE\n" +
+			"farm restore --unpause [--dir .farm] [flags]",
 		Description: "With --data, fill the empty data folder of one node. Then start all nodes as usual, the others with empty folders. " +
 			"Without --data, create the folder of a local farm. FILE may be - for standard input.\n\n" +
 			"The new farm refuses the nodes and the running clients and workers of the original. Schedules skip the time since " +
 			"the backup, and the command names their skipped runs. With a new secret, nobody can connect with an earlier token, but its tasks and schedules keep their rights.\n\n" +
-			"A farm with --paused starts no task or schedule, lets no work expire, and takes no new work or data. You can read, " +
+			"If the backup has unfinished tasks, loops or schedules, the new farm begins paused, so that it repeats nothing that the original has done since. " +
+			"It starts no task or schedule, lets no work expire, and takes no new work or data. You can read, " +
 			"cancel and remove, and then end the pause with --unpause, which needs the role admin.\n\n" +
-			"With --ns, copy one namespace into a running farm, where it must not exist. Its timers are not restored, but the command names them.",
+			"With --ns, copy one namespace into a running farm, where it must not exist. Its timers return with it. " +
+			"If a timer has become due since the backup, it may have fired, so the command then needs --timers. A copy with --as gets no timers.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "data", Usage: "make `FOLDER` the data folder of the first node"},
 			&cli.StringFlag{Name: "id", Usage: "call the first node `NAME`; needed if it starts with --id (default: a new name)"},
@@ -35,10 +39,11 @@ func (a *actions) restoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "keep-tokens", Usage: "accept the tokens in the backup, even those that were revoked since"},
 			&cli.StringFlag{Name: "dir", Usage: "create a local farm in `FOLDER`", Value: connect.LocalDir},
 			&cli.StringFlag{Name: "interrupted", Usage: "treat tasks that were running in this `WAY`: queue them again, or fail them", Value: "queue"},
-			&cli.BoolFlag{Name: "paused", Usage: "begin with the whole farm paused"},
-			&cli.BoolFlag{Name: "unpause", Usage: "end that pause in the running farm, and read no backup"},
+			&cli.BoolFlag{Name: "paused", Usage: "begin paused even if the backup has no unfinished work"},
+			&cli.BoolFlag{Name: "unpause", Usage: "end the pause of a restored farm, and read no backup"},
 			&cli.StringFlag{Name: "ns", Usage: "restore only the namespace `NS`, into a running farm"},
 			&cli.StringFlag{Name: "as", Usage: "give the restored namespace the name `NS`"},
+			&cli.StringFlag{Name: "timers", Usage: "restore `WHICH` timers of the namespace: all (those that are due run now), future or none"},
 			decryptFlag()),
 		Action: func(c *cli.Context) error {
 			if c.Bool("unpause") {
@@ -63,12 +68,12 @@ func checkRestoreFlags(c *cli.Context) error {
 			return cmdline.UsageErrorf("restore: --%s is empty", flag)
 		}
 	}
-	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}, {"ns", "paused"}} {
+	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}, {"ns", "paused"}, {"as", "timers"}} {
 		if c.IsSet(pair[0]) && c.IsSet(pair[1]) {
 			return cmdline.UsageErrorf("restore: use either --%s or --%s", pair[0], pair[1])
 		}
 	}
-	for _, pair := range [][2]string{{"id", "data"}, {"secret", "data"}, {"keep-tokens", "data"}, {"as", "ns"}} {
+	for _, pair := range [][2]string{{"id", "data"}, {"secret", "data"}, {"keep-tokens", "data"}, {"as", "ns"}, {"timers", "ns"}} {
 		if c.IsSet(pair[0]) && !c.IsSet(pair[1]) {
 			return cmdline.UsageErrorf("restore: --%s needs --%s", pair[0], pair[1])
 		}
@@ -114,15 +119,12 @@ func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey)
 		if c.IsSet("data") && !v.Secured && secret == nil {
 			a.io.Message("the new farm is open, like the original")
 		}
-		if o.Paused || v.Paused {
-			a.io.Message(`the new farm is paused until "farm restore --unpause"`)
-		}
 		a.io.Message("%s", next)
 	})
 }
 
 func (a *actions) unpause(c *cli.Context) error {
-	for _, flag := range []string{"data", "id", "secret", "keep-tokens", "dir", "interrupted", "paused", "ns", "as", "key"} {
+	for _, flag := range []string{"data", "id", "secret", "keep-tokens", "interrupted", "paused", "ns", "as", "timers", "key"} {
 		if c.IsSet(flag) {
 			return cmdline.UsageErrorf("restore: --unpause acts on the running farm, and does not work with --%s", flag)
 		}
@@ -131,6 +133,14 @@ func (a *actions) unpause(c *cli.Context) error {
 		return cmdline.UsageErrorf("restore: --unpause acts on the running farm, and takes no file")
 	}
 	a.farm.OnlyReads = true // it must not create a farm
+	if dir := c.String("dir"); c.IsSet("dir") {
+		if !connect.IsFolder(filepath.Join(dir, "n1")) {
+			return cmdline.UsageErrorf("restore: --dir: %s has no local farm", dir)
+		}
+		a.farm.Connect = func(ctx context.Context, _ string) (*connect.Connection, error) {
+			return a.farm.ConnectLocal(ctx, dir)
+		}
+	}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 		if err := conn.Unpause(ctx); err != nil {
 			return err
@@ -142,19 +152,31 @@ func (a *actions) unpause(c *cli.Context) error {
 
 func (a *actions) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
 	from := c.String("ns")
-	to := cmp.Or(c.String("as"), from)
+	o := backup.NamespaceOptions{Keys: keys, As: c.String("as"), Timers: backup.Timers(c.String("timers"))}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-		ctx = a.io.WithRemarks(ctx)
-		saved, err := backup.ReadNamespace(ctx, r, from, keys...)
-		if err != nil {
-			return err
-		}
-		if err := conn.Namespace(to).Import(ctx, saved.Items); errors.Is(err, tasks.ErrConflict) {
-			return fmt.Errorf(`%w (choose another name with --as, or run "farm ns remove %s" first)`, err, to)
+		version, err := backup.RestoreNamespace(a.io.WithRemarks(ctx), conn.Client, r, from, o)
+		if open, needsChoice := errors.AsType[*backup.ChoiceError](err); needsChoice {
+			return fmt.Errorf("%w: %s%s", tasks.ErrConflict, open.Cause, commandsFor(c, open.Ways))
 		} else if err != nil {
 			return err
 		}
-		a.io.Message("namespace %s has the content of %s at version %d", to, from, saved.Version)
+		a.io.Message("namespace %s has the content of %s at version %d", cmp.Or(o.As, from), from, version)
 		return nil
 	})
+}
+
+// commandsFor returns a line with the whole command for each way.
+func commandsFor(c *cli.Context, ways []backup.Way) (lines string) {
+	common := []string{"farm", "restore", "--ns", c.String("ns")}
+	if c.IsSet("addr") {
+		common = append(common, "--addr", c.String("addr"))
+	}
+	for _, key := range c.StringSlice("key") {
+		common = append(common, "--key", key)
+	}
+	for _, way := range ways {
+		command := slices.Concat(common, []string{"--timers", string(way.Timers), c.Args().First()})
+		lines += fmt.Sprintf("\n%s: %s", way.Purpose, argv.Quote(command))
+	}
+	return lines
 }

@@ -117,7 +117,7 @@ func (a *actions) cronAddCommand() *cli.Command {
 			work.ShellFlag(&o.Task.Shell),
 			work.BashFlag(&o.Task.Bash),
 			&cli.StringFlag{Name: "tz", Usage: "read the times in `ZONE`, such as Europe/Berlin (default: UTC)", Destination: &o.schedule.Zone},
-			&cli.StringFlag{Name: "catch-up", Usage: "after an interruption, submit tasks for `WHICH` of the missed times: none, one (the newest) or all. A time counts as missed after a minute", Value: "none", Destination: (*string)(&o.schedule.CatchUp)},
+			&cli.StringFlag{Name: "catch-up", Usage: "after an interruption, submit tasks for `WHICH` of the missed times: none, one (the newest) or all. A time counts as missed after a minute (default: one, but an existing schedule keeps its setting)", Destination: (*string)(&o.schedule.CatchUp)},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an existing schedule", Destination: &o.schedule.Replace},
 			cmdline.DurationFlag("deadline", "let the task fail if it has not finished `TIME` after its submission", &o.Task.Within))...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
@@ -142,7 +142,7 @@ func (a *actions) cronAddCommand() *cli.Command {
 
 // validate checks the options without a farm.
 func (o *cronOptions) validate() error {
-	if !slices.Contains([]tasks.CatchUp{tasks.CatchUpNone, tasks.CatchUpOne, tasks.CatchUpAll}, o.schedule.CatchUp) {
+	if !slices.Contains([]tasks.CatchUp{"", tasks.CatchUpNone, tasks.CatchUpOne, tasks.CatchUpAll}, o.schedule.CatchUp) {
 		return cmdline.UsageErrorf("cron add: --catch-up must be none, one or all")
 	}
 	if _, err := cron.Parse(o.schedule.Spec); err != nil {

@@ -69,7 +69,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{daemons, "Settings", "config check"},
 
 	{"restore", "A whole farm", "dir data id secret keep-tokens interrupted paused unpause"},
-	{"restore", "One namespace", "ns as"},
+	{"restore", "One namespace", "ns as timers"},
 	{"restore", "Encryption", "key"},
 	{"token create", "Rights", "role allow worker node"},
 	{"token create", "Limits", "expires once ns queue handler method"},

@@ -133,9 +133,9 @@ func deploymentOf(list []*tasks.DeploymentInfo, name string) *tasks.DeploymentIn
 func (a *actions) nsRemoveCommand() *cli.Command {
 	return &cli.Command{
 		Name: "remove", Aliases: []string{"rm"}, Usage: "remove namespaces with their content", UsageText: "farm ns remove [flags] NS...",
-		Description: "Tasks that you have already submitted to the namespace finish first, except for timers. Named timers end with the namespace. Without --cancel, the other timers stay and " +
-			"can create the namespace again, so the command names them. It also names the failed messages to the namespace, which stay. " + connect.SelectionHelp,
-		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "cancel", Usage: "cancel the timers of the namespace in the same commit"}),
+		Description: "Tasks that you have already submitted to the namespace finish first, except for timers. The timers and messages that the namespace has sent to itself end with it. " +
+			"Timers of clients or other namespaces would create it again, so the command then needs --cancel. It names the failed messages to the namespace, which stay. " + connect.SelectionHelp,
+		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "cancel", Usage: "also cancel the timers that others have set for the namespace"}),
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			drop := (*tasks.Namespace).Drop
 			if c.Bool("cancel") {

@@ -99,7 +99,7 @@ func dropWithEngines(ctx context.Context, conn *tasks.Client, name string) error
 		return err
 	}
 	all = append(all, name, name+memosMark)
-	return conn.View(all...).Each(ctx, func(ctx context.Context, ns *tasks.Namespace) error { return ns.Drop(ctx) })
+	return conn.View(all...).Each(ctx, func(ctx context.Context, ns *tasks.Namespace) error { return ns.DropWithTimers(ctx) })
 }
 
 // show returns the description of the namespace. A namespace that does not exist is empty.

@@ -581,8 +581,8 @@ type ScheduleJSON struct {
 	Problem   string        `json:"problem,omitempty" about:"reason why it could not submit the newest task"`
 	By        string        `json:"by,omitempty" about:"token whose rights its tasks have"`
 	Expires   string        `json:"token_expires,omitempty" about:"time at which that token expires, which stops the schedule"`
-	Skipped   int           `json:"skipped,omitempty" about:"number of times that it has skipped because another task had the unique key"`
-	LastSkip  string        `json:"last_skip,omitempty" about:"newest skipped task, and the task that had the key"`
+	Skipped   int           `json:"skipped,omitempty" about:"number of times without a task: the farm has missed them, another task had the unique key, or the submission was refused"`
+	LastSkip  string        `json:"last_skip,omitempty" about:"newest skipped task, and the reason"`
 	TemplateJSON
 }
 

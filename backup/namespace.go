@@ -1,0 +1,258 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"os"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/fsm"
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+	"farm/tasks"
+)
+
+// Timers selects the timers that return with a namespace. The waiting messages of the namespace to
+// itself count as timers that are due.
+type Timers string
+
+// Values of NamespaceOptions.Timers. Each of them gives up the replies for which the namespace waits.
+const (
+	AllTimers    Timers = "all"    // those that have become due since the backup run now, perhaps a second time
+	FutureTimers Timers = "future" // those that have become due are given up
+	NoTimers     Timers = "none"
+)
+
+// NamespaceOptions configure RestoreNamespace.
+type NamespaceOptions struct {
+	Keys []AgeKey // needed if the backup is encrypted
+	// As gives the namespace another name. Such a copy gets no timers, like a fork.
+	As string
+	// Timers is needed only after a *ChoiceError.
+	Timers Timers
+}
+
+// ChoiceError means that RestoreNamespace has changed nothing, because it needs a value of
+// NamespaceOptions.Timers. It matches tasks.ErrConflict.
+type ChoiceError struct {
+	Cause string
+	Ways  []Way
+}
+
+// Way is a value of NamespaceOptions.Timers with which a restore continues.
+type Way struct {
+	Purpose string // such as "to give them up"
+	Timers  Timers
+}
+
+func (e *ChoiceError) Error() string {
+	text := e.Cause
+	for _, way := range e.Ways {
+		text += fmt.Sprintf("; %s, set NamespaceOptions.Timers to %q", way.Purpose, way.Timers)
+	}
+	return text
+}
+
+func (*ChoiceError) Unwrap() error { return tasks.ErrConflict }
+
+// RestoreNamespace copies one namespace of a backup into a running farm, together with its timers. It returns the
+// version that the namespace has in the backup. It loads and checks the whole backup in a temporary folder.
+// Errors include tasks.ErrNotFound if the backup lacks the namespace, tasks.ErrConflict if the farm has
+// it, and a *ChoiceError if a timer may have fired since the backup.
+func RestoreNamespace(ctx context.Context, c *tasks.Client, r io.Reader, name string, o NamespaceOptions) (version uint64, err error) {
+	if !slices.Contains([]Timers{"", AllTimers, FutureTimers, NoTimers}, o.Timers) {
+		return 0, fmt.Errorf("%w: the choice of timers must be all, future or none, not %q", tasks.ErrInvalid, o.Timers)
+	}
+	saved, err := readNamespace(ctx, r, name, o.Keys)
+	if err != nil {
+		return 0, err
+	}
+	to := cmp.Or(o.As, name)
+	if _, err := c.Namespace(to).Show(ctx); err == nil {
+		return 0, fmt.Errorf(`%w: namespace %s exists (choose another name with --as, or run "farm ns remove %[2]s" first)`, tasks.ErrConflict, to)
+	} else if !errors.Is(err, tasks.ErrNotFound) {
+		return 0, err
+	}
+	if to != name {
+		saved.remarkOnCopy(ctx)
+		return saved.Version, c.Namespace(to).Import(ctx, saved.Items)
+	}
+	timers, err := saved.chooseTimers(ctx, c, o.Timers)
+	if err != nil {
+		return 0, err
+	}
+	if len(timers) == 0 {
+		return saved.Version, c.Namespace(to).ImportWithTimers(ctx, saved.Items, nil, nil)
+	}
+	err = c.Namespace(to).ImportWithTimers(ctx, saved.Items, timers, slices.Collect(maps.Values(saved.chunks)))
+	isRefusal := func(kind error) bool { return errors.Is(err, kind) }
+	if slices.ContainsFunc([]error{tasks.ErrNotFound, tasks.ErrLimit, tasks.ErrInvalid}, isRefusal) && !isRefusal(tasks.ErrNoRoom) {
+		return 0, withoutTimers(err.Error()) // for example, the farm lacks their deployment
+	}
+	return saved.Version, err
+}
+
+func withoutTimers(cause string) error {
+	return &ChoiceError{Cause: cause, Ways: []Way{{"to restore the namespace without timers", NoTimers}}}
+}
+
+// ReadNamespace returns the content of one namespace of a backup, for a copy with [tasks.Namespace.Import]. Like
+// an export, it has no timers. Its errors are those of [RestoreNamespace] that concern the backup.
+func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey) (*tasks.Contents, error) {
+	saved, err := readNamespace(ctx, r, name, keys)
+	if err != nil {
+		return nil, err
+	}
+	saved.remarkOnCopy(ctx)
+	return &saved.Contents, nil
+}
+
+// savedNamespace is a namespace in a backup.
+type savedNamespace struct {
+	tasks.Contents
+	name     string
+	timers   []*api.RestoredTimer       // the next one first
+	chunks   map[chunk.Hash]chunk.Chunk // of their programs, files and large arguments
+	requests string                     // describes those for whose replies it waits, or is empty
+}
+
+func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey) (*savedNamespace, error) {
+	dir, err := os.MkdirTemp("", "farm-backup-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	saved := &savedNamespace{Contents: tasks.Contents{Items: map[string][]byte{}}, name: name, chunks: map[chunk.Hash]chunk.Chunk{}}
+	_, err = unpack(ctx, r, keys, func(h *fsm.BackupHeader, snapshot io.Reader) error {
+		m, err := fsm.LoadBackup(ctx, dir, h, snapshot)
+		if err != nil {
+			return err
+		}
+		m.View(func(s *scheduler.State) {
+			saved.read(ctx, s)
+			for hash := range saved.chunks {
+				saved.chunks[hash] = chunk.Chunk{Hash: hash, Bytes: slices.Clone(m.ReadChunk(hash))}
+			}
+		})
+		return m.Close()
+	})
+	if err == nil && saved.Version == 0 {
+		err = fmt.Errorf("%w: the backup has no namespace %s", tasks.ErrNotFound, name)
+	}
+	return saved, err
+}
+
+// read fills in all but the bytes of the chunks, if the state has the namespace.
+func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
+	content := s.AfterRounds([]string{n.name}, s.Membership)
+	record := content.Namespace(n.name)
+	if record == nil || !record.Exists() {
+		return
+	}
+	n.Version = record.Version
+	content.Items(n.name, 0, func(key string, value []byte, _ uint64) { n.Items[key] = value })
+	for _, t := range s.Live(n.name, "", math.MaxInt) {
+		timer, returns := t.ForRestore(s.Shift)
+		if !returns {
+			continue
+		}
+		n.timers = append(n.timers, apiconv.RestoredTimer(timer))
+		for _, m := range timer.Task.Options.Attached.Manifests() {
+			for _, hash := range m.Chunks {
+				n.chunks[hash] = chunk.Chunk{}
+			}
+		}
+	}
+	slices.SortStableFunc(n.timers, func(a, b *api.RestoredTimer) int { return cmp.Compare(a.Task.At, b.Task.At) })
+	n.requests = kinds.RequestList(s.OpenRequests(n.name, func(*scheduler.TaskRecord) bool { return true }))
+	remarkOnLoop(ctx, s, n.name)
+}
+
+// chooseTimers returns the timers that return to a farm. Those that are due lose their start times.
+func (n *savedNamespace) chooseTimers(ctx context.Context, c *tasks.Client, choice Timers) ([]*api.RestoredTimer, error) {
+	if choice == NoTimers || (len(n.timers) == 0 && n.requests == "") {
+		return nil, nil
+	}
+	status, err := c.Status(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(n.timers) > 0 && status.Level < scheduler.RestoredTimers:
+		const text = "in the backup, %s has %s; the farm can restore timers when all its nodes are upgraded"
+		return nil, withoutTimers(fmt.Sprintf(text, n.name, timerList(n.timers)))
+	}
+	now := cmp.Or(status.Time, time.Now()).UnixNano()
+	due := slices.DeleteFunc(slices.Clone(n.timers), func(x *api.RestoredTimer) bool { return x.Task.At > now })
+	switch {
+	case choice == FutureTimers:
+		return n.timers[len(due):], nil
+	case choice == "" && (len(due) > 0 || n.requests != ""):
+		return nil, n.askForChoice(due)
+	}
+	for _, x := range due {
+		x.Task.At = 0
+	}
+	return n.timers, nil
+}
+
+// askForChoice describes what may have happened to the namespace since the backup.
+func (n *savedNamespace) askForChoice(due []*api.RestoredTimer) error {
+	replies := fmt.Sprintf("in the backup, %s waits for replies, which do not come again, to %s", n.name, n.requests)
+	if len(due) == 0 {
+		return &ChoiceError{Cause: replies, Ways: []Way{{"to give up the replies", FutureTimers}}}
+	}
+	cause := fmt.Sprintf("%s has timers that have become due since the backup, and may have fired (%s)", n.name, timerList(due))
+	if n.requests != "" {
+		cause += "; " + replies
+	}
+	return &ChoiceError{Cause: cause, Ways: []Way{{"to run these timers now", AllTimers}, {"to give them up", FutureTimers}}}
+}
+
+// timerList counts timers, and names the first ones with their times.
+func timerList(timers []*api.RestoredTimer) string {
+	var titles []string
+	for _, x := range timers[:min(len(timers), kinds.NamedTimers)] {
+		method, at := "", ""
+		if x.Task.Kind != "" {
+			method = x.Task.Work.GetCall()
+		}
+		if x.Task.At != 0 {
+			at = " for " + time.Unix(0, x.Task.At).UTC().Format(time.RFC3339)
+		}
+		titles = append(titles, kinds.TimerTitle(x.Task.Id, method)+at)
+	}
+	return kinds.TimerList(len(timers), titles)
+}
+
+// remarkOnCopy names what a copy of the namespace lacks, in the words of a fork.
+func (n *savedNamespace) remarkOnCopy(ctx context.Context) {
+	if len(n.timers) > 0 {
+		warn(ctx, fmt.Sprintf("the copy lacks the timers of %s, which has %s", n.name, timerList(n.timers)))
+	}
+	if n.requests != "" {
+		warn(ctx, fmt.Sprintf("the copy gets no replies, but %s has %s", n.name, n.requests))
+	}
+}
+
+// remarkOnLoop warns if the backup has met a loop in the middle of a round.
+func remarkOnLoop(ctx context.Context, s *scheduler.State, name string) {
+	_, loops := s.StepsIn(name)
+	if len(loops) == 0 || s.Membership(name).WholeRounds {
+		return
+	}
+	storedRounds := map[string]int{}
+	if x := s.StepInfo(loops[0], nil); x.StoreEvery != 0 {
+		storedRounds[x.ID] = int(x.Done)
+	}
+	warn(ctx, remark.UnfinishedLoop(loops[0], storedRounds, "only a restore of the whole farm brings back the loop and its messages from this backup"))
+}
