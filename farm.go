@@ -62,7 +62,8 @@ func ScheduledFor() time.Time {
 }
 
 // Result stores the result of another task in v, as json.Unmarshal does. This task must run after the other
-// task. If the other task failed or has no result, the error has the reason.
+// task. If the other task failed or has no result, the error has the reason. It is an error too if v
+// gets a struct with an unexported field, unless that field has the tag `json:"-"`.
 func Result(id string, v any) error { return host.Current("Result").Result(id, v) }
 
 // ExactResult is like Result for a message to a method. It does not use JSON, so it also sets unexported fields.

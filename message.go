@@ -81,7 +81,8 @@ func (m Message) Needing(n Needs) Message {
 //
 // The method is an expression such as (*Account).Deposit, whose arguments farm's build checks. For a method of another
 // program it can be a text such as "Account.Deposit". A text without a dot names a function that a cell has declared. The message
-// runs the deployment of its namespace, or else this program with the same shared files and grants.
+// runs the deployment of its namespace. If there is none, a deployed sender fails, and the message of any other
+// sender runs this program with the same shared files and grants.
 func (m Message) Send(method any, args ...any) string { return m.send("Message.Send", method, args) }
 
 // send is the one way of all messages. The name of the exported function begins its panics.

@@ -138,10 +138,10 @@ func check(function string, err error) {
 	}
 }
 
-// Input returns the arguments of one call as JSON. It warns if that drops a field with data; a message keeps all fields.
+// Input returns the arguments of one call as JSON. It panics if that would drop a field with data; a message keeps all fields.
 func Input(args ...any) string {
 	b, err := plainjson.Arguments(args)
 	check("Input", err)
-	host.WarnOfDropped(args)
+	check("Input", host.CheckInput(args))
 	return string(b)
 }

@@ -16909,11 +16909,12 @@ type Assign struct {
 	Cluster       string       `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"`                                  // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
 	Deployment string     `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	Slots      uint32     `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                          // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
-	Pool       string     `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                             // name of these slots, which all patterns of a service share
-	Receivers  []string   `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                   // for a cell: the structs whose deployed methods its namespace runs
-	OtherCode  string     `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"` // for a client's call without a deployment: a message with another program that waits in the namespace
-	Step       *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                             // for the parts and messages of a step that the farm has recorded
+	Slots      uint32     `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                                // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
+	Pool       string     `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                                   // name of these slots, which all patterns of a service share
+	Receivers  []string   `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                         // for a cell: the structs whose deployed methods its namespace runs
+	OtherCode  string     `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`       // for a client's call without a deployment: a message with another program that waits in the namespace
+	HasNewCode bool       `protobuf:"varint,1909,opt,name=has_new_code,json=hasNewCode,proto3" json:"has_new_code,omitempty"` // for a method without a deployment: no later call can have changed the fields of its receiver
+	Step       *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                                   // for the parts and messages of a step that the farm has recorded
 	// Beside the slots that loops keep, a task outside loops starts only while fewer such tasks run; 0: no limit.
 	GuestSlots   uint32 `protobuf:"varint,110,opt,name=guest_slots,json=guestSlots,proto3" json:"guest_slots,omitempty"`
 	StretchSlots uint32 `protobuf:"varint,111,opt,name=stretch_slots,json=stretchSlots,proto3" json:"stretch_slots,omitempty"` // slots that the attempt must leave to the stretches on the worker
@@ -17255,6 +17256,13 @@ func (x *Assign) GetOtherCode() string {
 		return x.OtherCode
 	}
 	return ""
+}
+
+func (x *Assign) GetHasNewCode() bool {
+	if x != nil {
+		return x.HasNewCode
+	}
+	return false
 }
 
 func (x *Assign) GetStep() *StepPlace {
@@ -22601,7 +22609,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xcd\r\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xf0\r\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -22651,7 +22659,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x04pool\x18\x9c\x01 \x01(\tR\x04pool\x12\x1c\n" +
 	"\treceivers\x18s \x03(\tR\treceivers\x12\x1e\n" +
 	"\n" +
-	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
+	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12!\n" +
+	"\fhas_new_code\x18\xf5\x0e \x01(\bR\n" +
+	"hasNewCode\x12'\n" +
 	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12\x1f\n" +
 	"\vguest_slots\x18n \x01(\rR\n" +
 	"guestSlots\x12#\n" +

@@ -182,11 +182,11 @@ func testProgramInputs(u goUser) {
 
 	_, err = u.Run(u.ctx, tasks.Task{Program: program, Call: "Spawn"})
 	u.ok(err)
-	_, err = u.Run(u.ctx, tasks.Task{ID: "unfit", Program: program, Call: "Price", Inputs: []json.RawMessage{[]byte(`{"unit_price":"x"}`)}})
+	_, err = u.Submit(u.ctx, tasks.Task{ID: "unfit", Program: program, Call: "Price", Inputs: []json.RawMessage{[]byte(`{"unit_price":"x"}`)}})
 	u.ok(err)
 	for _, id := range []string{"spawned", "unfit"} {
 		info, err := u.Wait(u.ctx, id)
-		if err != nil || !strings.Contains(info.Stderr, "UnitPrice, which stays zero; the tag `json:\"unit_price\"`") {
+		if !strings.Contains(fmt.Sprint(err), "UnitPrice, which would stay zero: give the field the tag `json:\"unit_price\"`") {
 			u.t.Errorf("%s: %+v, %v", id, info, err)
 		}
 	}

@@ -19,7 +19,9 @@ import (
 
 // corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
 // TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
-var corrected = map[string]string{}
+var corrected = map[string]string{
+	`\+ refused: .*farm.Result cannot set the field`: "the field stayed zero, whatever the earlier task had returned",
+}
 
 // gateUses is the size of a short run, with the seed of the gate.
 var gateUses = usePlan{seed: 1, furtherTrials: 1, chains: 100}

@@ -13,6 +13,7 @@ import (
 	"farm/engine/cell"
 	"farm/internal/program/schema"
 	"farm/namespace/internal/item"
+	"farm/namespace/value"
 )
 
 // Bind returns the changes that declare the fields of a program's struct as variables, as a cell with the same
@@ -90,8 +91,10 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 			return err
 		}
 	}
+	b.compareFields(r.Name)
+	b.IsPartial = r.Guarded && len(b.Gone) > 0
 	for _, t := range r.Types {
-		if b.kept[t.Name] {
+		if b.kept[t.Name] || (b.IsPartial && t.Name == r.Name) {
 			continue
 		}
 		if err := b.addType(t); err != nil {
@@ -103,7 +106,6 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 			return err
 		}
 	}
-	b.compareFields(r.Name)
 	return b.compile()
 }
 
@@ -247,10 +249,16 @@ func (b *binder) compareFields(receiver string) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if b.Types[name] == "" && b.scope.items[item.VarPrefix+name] != nil {
+		if b.Types[name] == "" && hasData(b.scope.items, name) {
 			b.Gone = append(b.Gone, name)
 		}
 	}
+}
+
+// hasData reports whether a variable exists, and is not known to be zero.
+func hasData(items Items, name string) bool {
+	u, err := LocateValue(items, name)
+	return !errors.Is(err, ErrNoVariable) && !value.IsZero(u.Data, u.Root)
 }
 
 // compile checks the collected declarations together with the code of the namespace, and stores the changed types.

@@ -1,5 +1,9 @@
 package scheduler
 
+import (
+	"farm/internal/work/source"
+)
+
 // messageList has the live calls of methods that other tasks have submitted, by their namespaces. Unlike a line, it includes
 // the timers. The order within a namespace differs between replicas, so a rule must sort them.
 type messageList map[string][]*TaskRecord
@@ -78,6 +82,12 @@ func (s *State) removeOwnNamespace(t *TaskRecord) {
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)
 	s.access.auditDrop(t, n.Name, s.moment())
+}
+
+// StartsInOrder reports whether a client has submitted a task to run at once, so that no later task of its namespace
+// has run before it. No rule depends on it.
+func (t *TaskRecord) StartsInOrder() bool {
+	return t.Source() == source.Client && len(t.timing().After) == 0 && t.timing().retryID == nil
 }
 
 // comparedMessages is the number of messages that OtherCode examines.

@@ -106,11 +106,6 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
-	ofCaches, err := d.Program.cargo().CheckCaches(ctx)
-	if err != nil { // a warning is no reason to refuse the program
-		ofCaches = []string{"farm cannot check the caches of reads: " + err.Error()}
-	}
-	warnings = append(warnings, ofCaches...)
 	description, err := c.describe(ctx, program, parcels)
 	if err != nil {
 		return nil, err

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"farm/internal/base/net/traceparent"
@@ -39,11 +38,6 @@ type runner struct {
 	baseContext context.Context // parent of all handler contexts
 	client      *Client         // client on which Serve was called
 	warnings    *slog.Logger    // like log, but never silent
-
-	// warned has the handlers about whose snoozes the worker has warned. It is not a sync.Map, whose generic code Go
-	// would compile again in each package that imports tasks.
-	warned   map[string]bool
-	warnedMu sync.Mutex
 
 	// The agent's lock guards the fields below and everything to which they refer.
 	routines     []*routine // all goroutines for handlers, at most Slots
@@ -95,7 +89,7 @@ func (a *assignment) silence(now time.Time) time.Duration {
 // newRunner returns a runner with its agent, which is ready to run. link has the settings of the
 // connection.
 func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config) *runner {
-	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base, warned: map[string]bool{}}
+	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
 	r.warnings = r.log
 	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, label.Capabilities(o.Labels), r.log
 	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout

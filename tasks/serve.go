@@ -67,7 +67,7 @@ type WorkerOptions struct {
 	// DefaultDrainTimeout.
 	DrainTimeout time.Duration
 	// Logger gets warnings, for example while the worker cannot reach the farm. If it is nil,
-	// slog.Default gets only panics, a drain with running handlers, and the warning of [Snooze].
+	// slog.Default gets only panics, and a drain with running handlers.
 	Logger *slog.Logger
 	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long as it
 	// has already run, up to this limit. The farm gives its task to another worker only after its context

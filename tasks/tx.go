@@ -280,7 +280,7 @@ func (tx *Tx) write(action string, q *api.SetKey, prepare func() error) error {
 func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()) + len(q.GetJson()) }
 
 // Tx returns the transaction of the attempt. Its writes commit in the same log entry as the handler's
-// result, and not at all if the handler fails or snoozes. ctx of the first call applies to its reads.
+// result, and not at all if the handler fails. ctx of the first call applies to its reads.
 // The tokens of the worker and of the task must both apply to its namespaces, or a read returns ErrDenied.
 //
 // If another task gets in between, the handler runs again without using a retry. It then holds the

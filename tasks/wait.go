@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/base/text"
 )
 
 // MaxSnooze is the longest time for which Snooze can postpone a task.
@@ -16,8 +15,8 @@ const MaxSnooze = 366 * 24 * time.Hour
 // Snooze returns an error with which a handler postpones its task by d. It is not a failure and
 // costs no retry. farm does not keep the output of the attempt.
 //
-// farm also discards the subtasks and writes of the attempt, and says so in Info.Causes. The worker logs a warning once
-// for each handler, with slog.Default if it has no Logger. To keep them, succeed and submit the next step with a Delay.
+// The task fails for good if the attempt has submitted a task or set a variable, because only a success commits
+// these. To keep them, succeed and submit the next step with a Delay.
 func Snooze(d time.Duration) error { return &snoozeError{d: min(max(d, 0), MaxSnooze)} }
 
 // WaitForChange returns an error with which a handler waits until a namespace changes that it has read with [Attempt.Tx],
@@ -38,7 +37,6 @@ type snoozeError struct {
 	d         time.Duration
 	forChange bool
 	until     time.Time
-	dropped   string // cause that names the discarded changes, or empty
 }
 
 func (e *snoozeError) Error() string {
@@ -51,7 +49,6 @@ func (e *snoozeError) Error() string {
 // fill makes a report postpone its task.
 func (e *snoozeError) fill(c *api.Complete) {
 	c.Ending, c.Wait, c.Outcome = api.Ending_SNOOZED, int64(e.d), &api.Outcome{}
-	c.Cause = text.Clip(e.dropped, maxCause)
 	if e.forChange {
 		c.Ending = api.Ending_BLOCKED
 	}
@@ -63,11 +60,11 @@ func (e *snoozeError) fill(c *api.Complete) {
 // checkSnooze returns the error with which an attempt ends whose handler has returned e.
 func (a *assignment) checkSnooze(e *snoozeError) error {
 	changes, hasRead := a.visible.live.uncommitted()
-	if !e.forChange {
-		return &snoozeError{d: e.d, dropped: a.warnOfDropped(changes)}
-	}
 	now, limited := a.visible.Now(), !e.until.IsZero()
 	switch {
+	case !e.forChange && changes != "":
+		return DoNotRetry(fmt.Errorf("%w: Snooze would discard %s: snooze first, or succeed and submit the next step with a Delay", ErrInvalid, changes))
+	case !e.forChange:
 	case changes != "":
 		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, changes))
 	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):
@@ -80,27 +77,6 @@ func (a *assignment) checkSnooze(e *snoozeError) error {
 		return WaitForChange(now.Add(MaxSnooze))
 	}
 	return e
-}
-
-// warnOfDropped logs that a snooze discards changes, and returns the cause for the task. It returns "" without changes.
-func (a *assignment) warnOfDropped(changes string) string {
-	if changes == "" {
-		return ""
-	}
-	message := "Snooze has discarded " + changes + ": to keep them, succeed and submit the next step with a Delay"
-	if a.runner.firstWarning(a.visible.Handler) {
-		a.runner.warnings.Warn(message, "task", a.Task, "handler", a.visible.Handler)
-	}
-	return "dropped: " + message
-}
-
-// firstWarning reports whether the worker has not yet warned about a handler, and records that it has.
-func (r *runner) firstWarning(handler string) bool {
-	r.warnedMu.Lock()
-	defer r.warnedMu.Unlock()
-	first := !r.warned[handler]
-	r.warned[handler] = true
-	return first
 }
 
 // uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a namespace. The

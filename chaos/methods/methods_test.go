@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"strconv"
-	"strings"
 	"testing"
 
 	"farm/chaos/methods/model"
@@ -142,10 +141,9 @@ func TestEditedCode(t *testing.T) {
 	u.cell("", "saved := Notes; func (n NotesType) Size() int { return len(n.Text) }")
 
 	u.program = shared.second
-	if first, next := u.call("12", "Grown.Step"), u.call("23", "Grown.Step"); !strings.Contains(first.Stderr, "Gone") || next.Stderr != "" {
-		t.Errorf("the calls print %q and %q, want the field Gone once", first.Stderr, next.Stderr)
-	}
-	u.cell("1", "Gone")
+	u.fails("add the line Gone struct{}", u.task("Grown.Step"))
+	u.must(u.ns.Delete(t.Context(), "Gone"))
+	u.call("12", "Grown.Step")
 	u.fails("the variable has the type string", u.task("Retyped.Step"))
 	u.cell("", "Data := []byte(Data)")
 	u.call("4", "Retyped.Step")
@@ -155,7 +153,7 @@ func TestEditedCode(t *testing.T) {
 	u.program = shared.first
 	u.fails("saved still holds a value", u.task("Account.Book", 1))
 	u.must(u.ns.Delete(t.Context(), "saved"))
-	u.fails("field Marks is gone", u.task("Account.Book", 1))
+	u.fails("field Marks is gone from NotesType, and the line Marks struct{}", u.task("Account.Book", 1))
 }
 
 // Two versions of a program take turns, as in a rolling deploy.

@@ -94,6 +94,12 @@ func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 // IsVersionOf reports whether the type of a unit is another version of the type of the sample.
 func IsVersionOf(sample, unit []byte) (is bool) { return gotypes.IsVersionOf(sample, unit) }
 
+// IsZero reports whether a root of a unit has the zero value. It reports false for an incomplete unit.
+func IsZero(unit []byte, root int) bool { return gotypes.IsZero(unit, root) }
+
+// Caches has the values that Receiver.TakeCaches has removed.
+type Caches = gotypes.Caches
+
 // HasStructure reports whether a variable has the structure of a unit's only root, perhaps with further fields.
 func HasStructure(unit []byte, v Root) (has bool) { return gotypes.HasStructure(unit, v) }
 

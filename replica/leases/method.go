@@ -25,7 +25,7 @@ func addMethod(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 	addTies(s, t, a)
 	d := t.Deployment()
 	if d == nil {
-		a.OtherCode = s.OtherCode(t)
+		a.OtherCode, a.HasNewCode = s.OtherCode(t), t.StartsInOrder() && a.Step.GetRound() <= 1
 		return
 	}
 	a.Deployment = d.Pattern

@@ -165,21 +165,29 @@ func TestMistakenWaitsFail(t *testing.T) {
 	}
 }
 
-// A handler that writes before it snoozes counts once, and its author learns of the discarded attempts.
-func TestSnoozeReportsWhatItDiscards(t *testing.T) {
-	s := openShop(t, func(ctx context.Context, a *tasks.Attempt, home tasks.Scope, _ int) (string, error) {
-		n, read := counter.Get(ctx, home)
-		_, submitted := a.Submit(side.Task(1))
-		if err := errors.Join(read, submitted, counter.Set(ctx, home, n+1)); err != nil || a.Number == 3 {
-			return fmt.Sprint(n + 1), err
+func TestSnoozeDiscardsNothing(t *testing.T) {
+	const onlyReads, submits, writes = 0, 1, 2
+	s := openShop(t, func(ctx context.Context, a *tasks.Attempt, home tasks.Scope, deed int) (string, error) {
+		_, err := counter.Get(ctx, home)
+		switch deed {
+		case submits:
+			_, err = a.Submit(side.Task(1))
+		case writes:
+			err = counter.Set(ctx, home, 7)
+		}
+		if err != nil || a.Number == 3 {
+			return "done", err
 		}
 		return "", tasks.Snooze(time.Minute)
 	})
-	i := s.after(time.Hour, step.Task(0))
-	s.must(s.Close())
-	const want = "Snooze has discarded the attempt's subtasks (1) and the attempt's writes (1)"
-	if string(i.Value) != `"1"` || strings.Count(fmt.Sprint(i.Causes), want) != 2 || strings.Count(s.log.String(), want) != 1 {
-		t.Errorf("result %s, causes %q, log %q", i.Value, i.Causes, &s.log)
+	if i := s.after(time.Hour, step.Task(onlyReads)); string(i.Value) != `"done"` {
+		t.Errorf("a handler that reads and snoozes ends with %s, %v", i.Value, i.Err())
+	}
+	for deed, want := range map[int]string{submits: "subtasks (1)", writes: "writes (1)"} {
+		err := s.after(time.Hour, step.Task(deed)).Err()
+		if !strings.Contains(fmt.Sprint(err), "Snooze would discard the attempt's "+want) {
+			t.Errorf("a handler with %s that snoozes ends with %v", want, err)
+		}
 	}
 }
 

@@ -100,6 +100,9 @@ func (c *chain) generate(parent *step, depth int) *step {
 func runStep(ctx context.Context) error {
 	s, last := running.Load(), ""
 	isFirst := s.runs.Add(1) == 1
+	if s.fate == "snoozes once" && isFirst {
+		return tasks.Snooze(0)
+	}
 	for _, child := range s.children {
 		t := child.task
 		if t.AfterWhen != "" {
@@ -111,11 +114,8 @@ func runStep(ctx context.Context) error {
 		}
 		last = id
 	}
-	switch {
-	case s.fate == "fails", s.fate == "fails once" && isFirst:
+	if s.fate == "fails" || (s.fate == "fails once" && isFirst) {
 		return errors.New("on purpose")
-	case s.fate == "snoozes once" && isFirst:
-		return tasks.Snooze(0)
 	}
 	return nil
 }

@@ -49,6 +49,20 @@ type Struct struct {
 	Declared []string `json:",omitempty"`
 	// Removes reports whether its methods can call farm.RemoveNamespace. The client adds it.
 	Removes bool `json:",omitempty"`
+
+	// The descriptions of release 0.11 and earlier lack the following fields.
+
+	// Zeros has the fields of a new object by their names, except for huge arrays. Readers get such a value until
+	// a call has stored the field.
+	Zeros map[string]Zero `json:",omitempty"`
+	// ChecksReceivers reports that a method fails if it sends a message that no deployment or cell can take.
+	ChecksReceivers bool `json:",omitempty"`
+}
+
+// Zero is the zero value of a field.
+type Zero struct {
+	Type string // as a namespace declares it
+	Unit []byte
 }
 
 // Method is an exported method.

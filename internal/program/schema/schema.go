@@ -17,7 +17,13 @@ type Receiver struct {
 	// such a declaration if the values of the program fit it. Programs of release 0.10 and earlier send neither.
 	Interfaces []Interface `json:",omitempty"`
 	Instances  []Instance  `json:",omitempty"`
+	// Guarded asks the worker to refuse a call that would lose a stored field. A deployed program does not set it,
+	// because its deployment has compared the fields. Nor do the programs of release 0.11 and earlier.
+	Guarded bool `json:",omitempty"`
 }
+
+// RemovedField returns the line of a struct that gives up the data of a field.
+func RemovedField(name string) string { return name + " struct{} `farm:\"-\"`" }
 
 // Interface is an interface type with methods. Its Decl has the type any.
 type Interface struct {
@@ -54,8 +60,11 @@ func (d Decl) Source(qualify func(pkg, name string) string) string {
 // Binding is the answer of a namespace to a Receiver.
 type Binding struct {
 	Types map[string]string // of the variables, by the names of the fields
-	New   []string          // fields that the struct did not have in its last call
-	Gone  []string          // variables that were fields in that call, and are no fields now
+	New   []string          // fields that the namespace's declaration of the struct lacks
+	Gone  []string          // fields of that declaration that the struct lacks, and whose variables are not zero
+	// IsPartial reports that fields of a guarded Receiver are gone. The declaration then stays as it is, so that the
+	// namespace still knows these fields after a call of older code.
+	IsPartial bool `json:",omitempty"`
 	// Instances has the names of the Instances whose generic types stay. The program must store them as a cell does.
 	Instances []string `json:",omitempty"`
 	// Replaced has a sentence for each interface or generic type of the namespace that the fields no longer have.

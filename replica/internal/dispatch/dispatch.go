@@ -45,6 +45,8 @@ type Dispatcher struct {
 	slow  slow.Watch
 	Reads *reads.Table
 
+	receivers reads.Receivers
+
 	refused atomic.Uint64 // late reports that were refused since the process started
 	// withdrawn counts the attempts that workers held when they connected, although the
 	// attempts were no longer theirs.

@@ -13,5 +13,7 @@
 // read stops counting when its caller leaves. Its worker then decides how long it runs on. Reads
 // without an answer are a problem of the farm (problems.go).
 //
+// [Receivers] tells other parts of the node what the descriptions of the deployments say about their structs.
+//
 // The lock of the state comes before the lock of the table.
 package reads

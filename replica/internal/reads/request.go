@@ -53,8 +53,7 @@ type version struct {
 }
 
 func newVersion(s *scheduler.State, d *scheduler.Deployment) (*version, error) {
-	kept := s.Versions(d.Pattern) // only these have descriptions
-	description, err := deploycheck.Decode(kept[len(kept)-1].Description)
+	description, err := descriptionOf(s, d)
 	if err != nil {
 		return nil, err
 	}

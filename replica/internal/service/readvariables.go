@@ -53,7 +53,7 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 			err = values.ErrChanged
 			return
 		}
-		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
+		n.addVariables(out, now, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
 		if t := servedTask(now, q.GetTask(), c.By); t != nil {
 			withholdValues(out, now, t, c.By)
 		}
@@ -125,7 +125,7 @@ func namesOf(q *api.ReadVariables) (names []string) {
 
 // addVariables adds the stamps of all keys to an answer, and as many values as fit. check returns the
 // reason why the caller cannot read a namespace.
-func addVariables(out *api.VariableList, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
+func (n *Service) addVariables(out *api.VariableList, now, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
 	size := 0
 	for _, k := range keys {
 		stamp, r := &api.Stamp{}, &api.VariableOrError{Error: check(k.Namespace)}
@@ -137,7 +137,7 @@ func addVariables(out *api.VariableList, s *scheduler.State, keys []*api.GetKey,
 			continue
 		}
 		if r.Error == nil {
-			r.Variable, r.Error = encodedVariable(s, k)
+			r.Variable, r.Error = n.encodedVariable(now, s, k)
 		}
 		out.Values, size = append(out.Values, r), size+proto.Size(r)
 		if r.Variable.GetParts() != nil {

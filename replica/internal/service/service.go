@@ -9,6 +9,7 @@ import (
 	"farm/internal/base/sys/budget"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
+	"farm/replica/internal/reads"
 	"farm/replica/internal/route"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
@@ -54,6 +55,7 @@ type Service struct {
 	codeChecks  *codeChecks
 	continued   continuedJobs
 	waitingRoom *waitingRoom
+	receivers   reads.Receivers
 	Problems    ProblemWatch
 }
 

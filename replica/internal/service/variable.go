@@ -21,7 +21,7 @@ const maxAnswer = api.MaxMessage - 64<<10
 func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	if q.Encoded {
 		n.show(c, func(s *scheduler.State) *api.Reply {
-			v, e := encodedVariable(shown(s, q.Namespace), q)
+			v, e := n.encodedVariable(s, shown(s, q.Namespace), q)
 			if e != nil {
 				return &api.Reply{Error: e}
 			}
@@ -31,7 +31,7 @@ func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	}
 	var list values.ItemList
 	var version uint64
-	n.store.FSM.View(func(s *scheduler.State) { list, version = variableItems(shown(s, q.Namespace), q.Namespace, q.Key) })
+	n.store.FSM.View(func(s *scheduler.State) { list, version = n.itemsToRead(s, shown(s, q.Namespace), q) })
 	if list.ChunkedBytes() == 0 {
 		n.sendJSON(c, q, list, version)
 		return
@@ -40,8 +40,9 @@ func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 }
 
 // encodedVariable returns an encoded variable. The client fetches the chunks of a large value itself.
-func encodedVariable(s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Error) {
-	list, version := variableItems(s, q.Namespace, q.Key)
+// The states are as for itemsToRead.
+func (n *Service) encodedVariable(now, s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Error) {
+	list, version := n.itemsToRead(now, s, q)
 	items := namespace.Items{}
 	for _, it := range list {
 		items[it.Key] = it.Value
@@ -101,7 +102,7 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 	items, release, err := n.values.LoadItems(list)
 	if errors.Is(err, values.ErrChanged) {
 		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {
-			list, version = variableItems(shown(s, q.Namespace), q.Namespace, q.Key)
+			list, version = n.itemsToRead(s, shown(s, q.Namespace), q)
 			return list
 		})
 	}
@@ -124,6 +125,22 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 		return
 	}
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
+}
+
+// itemsToRead is variableItems for a reader. s has the content that the reader sees, and now has the deployments.
+// An object gets the new fields of a version only with its next call. Until then, they read as zero.
+func (n *Service) itemsToRead(now, s *scheduler.State, q *api.GetKey) (list values.ItemList, version uint64) {
+	list, version = variableItems(s, q.Namespace, q.Key)
+	object := s.Namespace(q.Namespace)
+	if list != nil || object == nil || !object.Exists() {
+		return list, version
+	}
+	zero, isField := n.receivers.Zero(now, q.Namespace, q.Key)
+	if !isField {
+		return nil, 0
+	}
+	head := namespace.UnitHeads([]string{q.Key}, map[string]string{q.Key: zero.Type})[0]
+	return values.ItemList{{Key: "v/" + q.Key, Value: append(head, zero.Unit...)}}, object.Version
 }
 
 // variableItems returns the items that are needed to read a variable: its own item and, if it

@@ -13,11 +13,3 @@ func (p *Program) CheckMessages(ctx context.Context) (gobuild.Messages, error) {
 	}
 	return gobuild.Messages{}, nil
 }
-
-// CheckCaches is gobuild.Package.CheckCaches. It finds nothing in a program without source.
-func (p *Program) CheckCaches(ctx context.Context) ([]string, error) {
-	if source, isBuilt := p.source.(loadedSource); isBuilt {
-		return source.CheckCaches(ctx)
-	}
-	return nil, nil
-}

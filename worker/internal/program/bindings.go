@@ -83,12 +83,12 @@ func (x *execution) findBinding(description []byte) (schema.Binding, error) {
 }
 
 // dependsOnValues reports whether other values could have given another answer. Before namespace.Bind changes a type, it
-// looks for that type in the variables that are no fields.
+// looks for that type in the variables that are no fields. It also reads the variables of the fields that are gone.
 func dependsOnValues(binding schema.Binding, items heldItems) bool {
 	for key := range items {
 		name, isVariable := strings.CutPrefix(key, keyOf(""))
 		if isVariable && binding.Types[name] == "" {
-			return len(binding.Put) > 0
+			return len(binding.Put)+len(binding.Gone) > 0
 		}
 	}
 	return false

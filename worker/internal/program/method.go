@@ -75,6 +75,7 @@ type receiver struct {
 	bound        bool
 	declarations uint64
 	boundByRead  bool // a read commits no declarations, so the next call must bind again
+	isPartial    bool // as in its last schema.Binding, so new code must bind again
 	object
 }
 
@@ -136,7 +137,8 @@ func (c *exchange) beginCall() {
 		c.request.Method.Object = r.number
 	}
 	m.findLacking(r)
-	isBound := r.bound && (!r.boundByRead || c.attempt.IsRead())
+	mustCheckFields := r.isPartial && c.attempt.Assign.HasNewCode
+	isBound := r.bound && (!r.boundByRead || c.attempt.IsRead()) && !mustCheckFields
 	c.request.Method.Current = isBound && r.declarations == m.declarations && len(m.lacking) == 0
 }
 
@@ -204,7 +206,8 @@ func (c *exchange) bind(description []byte) error {
 	if len(m.changed) > 0 && !isSame {
 		return frame.ErrInvalid
 	}
-	if f := m.checkSharing(r); f != nil {
+	r.isPartial = r.binding.IsPartial
+	if f := cmp.Or(c.checkGone(r), m.checkSharing(r)); f != nil {
 		return &refusal{failure: f}
 	}
 	if err := c.checkKeeping(); err != nil {
@@ -223,6 +226,30 @@ func (c *exchange) bind(description []byte) error {
 		return err
 	}
 	return c.sendFields(reply, true)
+}
+
+// checkGone refuses a call whose struct has lost a stored field. Code that has waited can be older than that field, so
+// it runs and leaves the variable alone. That is wrong only if one of its own fields has no variable: after Sum has
+// become Total, the call would compute with a Total of zero.
+func (x *execution) checkGone(r *receiver) *outcome.Failure {
+	if !r.isPartial {
+		return nil
+	}
+	startsAtZero := false
+	for name := range r.binding.Types {
+		startsAtZero = startsAtZero || x.method.items[keyOf(name)] == nil
+	}
+	if !x.attempt.Assign.HasNewCode && !startsAtZero {
+		return nil
+	}
+	var lines []string
+	for _, name := range r.binding.Gone {
+		lines = append(lines, schema.RemovedField(name))
+	}
+	const text = "%s no longer has the stored field %s: to discard its data, add the line %s. " +
+		"To rename it, keep it beside the new field, and move its value at the start of each method"
+	message := fmt.Sprintf(text, r.name, strings.Join(r.binding.Gone, ", "), strings.Join(lines, "; "))
+	return &outcome.Failure{Kind: outcome.Compile, Message: message, Advice: x.oldCodeAdvice(), Permanent: true}
 }
 
 // endCall checks the changes of a method against its response.
@@ -245,17 +272,18 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 	return nil
 }
 
-// methodNotices returns lines for the output of a call. They name the fields that the receiver has lost since the last
-// successful call, the replaced types, and a waiting message with other code.
+// methodNotices returns lines for the output of a call. They name the fields that the receiver has lost without a
+// refusal, as after a forced deployment, the replaced types, and a waiting message with other code.
 func (x *execution) methodNotices() (lines []string) {
 	if x.method == nil || !x.method.succeeded || x.method.removes {
 		return nil
 	}
-	if gone := x.process.receiver.binding.Gone; len(gone) > 0 {
+	binding := x.process.receiver.binding
+	if len(binding.Gone) > 0 && !binding.IsPartial {
 		const text = `farm: %s no longer has the field %s, but the namespace keeps the variable; "farm remove" removes it`
-		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(gone, ", ")))
+		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(binding.Gone, ", ")))
 	}
-	for _, sentence := range x.process.receiver.binding.Replaced {
+	for _, sentence := range binding.Replaced {
 		lines = append(lines, "farm: "+sentence)
 	}
 	if message := x.attempt.Assign.OtherCode; message != "" {
@@ -266,9 +294,9 @@ func (x *execution) methodNotices() (lines []string) {
 }
 
 // oldCodeAdvice returns the remedy for a call that was refused after it had described its receiver, so that its code does
-// not fit the namespace. It returns "" for other refusals, and in a deployment.
+// not fit the namespace. It returns "" for other refusals, for new code, and in a deployment.
 func (x *execution) oldCodeAdvice() string {
-	if x.method == nil || x.method.binds == 0 || x.identity.deployment != "" {
+	if x.method == nil || x.method.binds == 0 || x.identity.deployment != "" || x.attempt.Assign.HasNewCode {
 		return ""
 	}
 	const text = `if this is a message or subtask, it still has the code of its sender, which may be old: run "farm deploy" with the new code, and then "farm task retry %s"`

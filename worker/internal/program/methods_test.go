@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -123,7 +124,7 @@ func TestValueThatDoesNotFitNamesTheRemedyForOldCode(t *testing.T) {
 	tier.Nightly(t)
 	u := use(t, boxes)
 	task := u.program.Method("Box.Visit")
-	task.Namespace, task.ID = tasks.NewID(), tasks.NewID()
+	task.Namespace, task.ID, task.Delay = tasks.NewID(), tasks.NewID(), time.Millisecond
 	u.must(u.Namespace(task.Namespace).Set(t.Context(), "N", "no number"))
 	info := u.run(task)
 	u.expectFailure(info, "compile", "the stored value of N does not fit Box")

@@ -19,9 +19,8 @@ import (
 // large copy has the identity of its namespace, and so gets the process of the calls. Nothing that the
 // process sends changes receiver.held.
 //
-// The reads of a small object never share a cache with its calls. A cache that only reads use is
-// right without any code to empty it, because each change makes the reads decode their fields again.
-// On shared fields it would outlast the change, and give old answers.
+// Reads and calls never share a cache. A small object with a cache has a copy for its reads, so that
+// they need not wait. In a large object, the process exchanges the caches (switchCaches in package host).
 
 const (
 	// readGrace is the time for which the method of a discarded read can run.

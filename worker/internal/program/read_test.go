@@ -216,14 +216,23 @@ func TestChangeEmptiesTheCacheOfReads(t *testing.T) {
 	tier.Gate(t)
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, receiver := range []string{"Tally", "Ledger"} {
-		for size := 2 * kinds.TinyObjectBytes; size < 2*kinds.TinyObjectBytes+4; size++ {
-			d.must(d.finish(d.task(receiver, receiver+".Put", size)).Err())
-			info, err := d.ReadObject(t.Context(), d.task(receiver, receiver+".Size"))
-			d.must(err)
-			if string(info.Value) != fmt.Sprint(size) {
-				t.Errorf("a read of %s gets the size %s, want %d", receiver, info.Value, size)
+		for _, least := range []int{2 * kinds.TinyObjectBytes, 2 * kinds.SmallObjectBytes} {
+			name := fmt.Sprint(receiver, least)
+			for size := least; size < least+4; size++ {
+				d.must(d.finish(d.task(name, receiver+".Put", size)).Err())
+				info, err := d.ReadObject(t.Context(), d.task(name, receiver+".Size"))
+				d.must(err)
+				if string(info.Value) != fmt.Sprint(size) {
+					t.Errorf("a read of %s gets the size %s, want %d", name, info.Value, size)
+				}
+				if size == least {
+					continue
+				}
+				// Put does not empty the cache of the calls, so they keep the size that their first Size has found.
+				if got := d.finish(d.task(name, receiver+".Size")).Value; size == least+1 && string(got) != fmt.Sprint(size) {
+					t.Errorf("a call of %s gets the size %s, want %d", name, got, size)
+				}
 			}
-			d.must(d.finish(d.task(receiver, receiver+".Size")).Err()) // fills the cache of the calls
 		}
 	}
 }

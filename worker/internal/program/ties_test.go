@@ -126,6 +126,29 @@ func TestNamedTimersEnd(t *testing.T) {
 	})
 }
 
+func TestStrayMessageFailsItsDeployedSender(t *testing.T) {
+	tier.Gate(t)
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	outside, declared := "o"+tasks.NewID(), "o"+tasks.NewID()
+	d.must(d.finish(tasks.Task{Namespace: declared, Source: "var N int; func Put(int) { N++ }"}).Err())
+	d.expectFailure(d.finish(d.task("a", "Shelf.Tell", outside, "Shelf.Put")), "invalid", outside+" has no deployment")
+	d.expectFailure(d.finish(d.task("a", "Shelf.Tell", declared, "Shelf.Put")), "invalid", declared+" has no deployment")
+	d.expectFailure(d.finish(d.task("a", "Shelf.Tell", outside, "Put")), "invalid", "nor the function Put")
+	if _, err := d.Namespace(outside).Show(t.Context()); !errors.Is(err, tasks.ErrNotFound) {
+		t.Errorf("a look at the receiver gives %v", err)
+	}
+
+	_, err := d.Deploy(t.Context(), tasks.Deployment{Pattern: outside, Program: d.program})
+	d.must(err)
+	for to, call := range map[string]string{outside: "Shelf.Put", declared: "Put"} {
+		d.must(d.finish(d.task("a", "Shelf.Tell", to, call)).Err())
+		if got := d.finish(tasks.Task{Namespace: to, Source: "N"}).Value; string(got) != "1" {
+			t.Errorf("%s has run %s times", call, got)
+		}
+	}
+	d.look("a", 2)
+}
+
 func TestMisfitFailsItsSender(t *testing.T) {
 	tier.Nightly(t)
 	other := use(t, sample).deploy(tasks.Deployment{})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"go/token"
 	"maps"
+	"path"
 	"reflect"
 	"runtime/debug"
 	"slices"
@@ -14,6 +15,9 @@ import (
 	"farm/internal/program/schema"
 	"farm/namespace/value"
 )
+
+// maxZeroBytes limits the unit of a schema.Zero.
+const maxZeroBytes = 64 << 10
 
 // Describe returns the description of the program's structs with methods.
 func Describe() schema.Description {
@@ -75,16 +79,30 @@ func resultsOf(method string) []reflect.Type {
 
 // describeStruct describes a struct of a module, without its methods.
 func describeStruct(d *schema.Description, rt reflect.Type, module string) schema.Struct {
-	s := schema.Struct{Name: rt.Name()}
-	r, err := value.NewReceiver(rt, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{})
+	s := schema.Struct{Name: rt.Name(), ChecksReceivers: true}
+	r, err := value.NewReceiver(rt, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{MaxBytes: maxZeroBytes})
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
 		s.Obstacle = fmt.Sprintf("%s.%s%s is %s", s.Name, e.Variable, e.Path, e.Reason)
 	} else if err != nil {
 		s.Obstacle = err.Error()
 	} else if keepsState(rt) {
+		s.Zeros = zerosOf(r)
 		r.Describe(d, &s, func(pkg string) bool { return pkg == rt.PkgPath() || strings.HasPrefix(pkg+"/", module+"/") })
 	}
 	return s
+}
+
+// zerosOf returns schema.Struct.Zeros, given a zero struct.
+func zerosOf(r *value.Receiver) map[string]schema.Zero {
+	zeros := map[string]schema.Zero{}
+	for _, f := range r.Schema().Fields {
+		i := slices.IndexFunc(r.Roots, func(root value.Root) bool { return root.Name == f.Name })
+		if units, err := r.Codec.Encode(r.Roots[i : i+1]); err == nil {
+			typ := f.Source(func(pkg, name string) string { return path.Base(strings.TrimSuffix(pkg, "/v2")) + "." + name })
+			zeros[f.Name] = schema.Zero{Type: typ, Unit: units[0].Data}
+		}
+	}
+	return zeros
 }
 
 // keepsState reports whether calls can leave data in a struct. Errors and protobuf messages have their methods for

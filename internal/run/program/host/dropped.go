@@ -1,40 +1,41 @@
 package host
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/json"
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"sync"
 
 	"farm/internal/base/text/jsonfields"
-	"farm/internal/program/unsent"
 	"farm/internal/run/program/protocol"
 )
 
-// farm.Input and farm.Result use JSON, which drops some fields. Such a field can be a mere cache, so they only warn.
+// JSON leaves out some fields of a struct, above all the unexported ones. This file finds the data that is lost in that way.
 
-// warned has the warnings that the process has printed.
-var warned sync.Map
-
-func warnOnce(format string, args ...any) {
-	warning := fmt.Sprintf(format, args...)
-	if _, isRepeated := warned.LoadOrStore(warning, true); !isRepeated {
-		fmt.Fprintln(os.Stderr, "warning:", warning)
+// CheckInput returns an error if the JSON of some arguments lacks data. They must have JSON, and so no cycle.
+func CheckInput(args []any) error {
+	if field := unwritten.find(reflect.ValueOf(args)); field != "" {
+		return fmt.Errorf("JSON would drop the field %s: export it, give it the tag `json:\"-\"`, or send the value with farm.To", field)
 	}
+	return nil
 }
 
-// WarnOfDropped names a field with data that the JSON of some arguments lacks. They must have JSON, and so no cycle.
-func WarnOfDropped(args []any) {
-	if field := droppedValue(reflect.ValueOf(args)); field != "" {
-		warnOnce("farm.Input drops the field %s: export it, give it the tag `json:\"-\"`, or send the value with farm.To", field)
+// checkDecoded returns an error if a value that JSON has set has a field that JSON cannot set. Nothing tells
+// whether the original had data there.
+func checkDecoded(v any) error {
+	if field := unread.find(reflect.ValueOf(v)); field != "" {
+		return fmt.Errorf("farm.Result cannot set the field %s: export it, give it the tag `json:\"-\"`, or use farm.ExactResult", field)
 	}
+	return nil
 }
 
-// encodeAndWarn returns the JSON of a deployed method's result, and names a field with data that it lacks. The process
-// serves many callers, so each of them gets the warning.
-func (c *caller) encodeAndWarn(v reflect.Value) protocol.Result {
+// encodeForCaller returns the JSON of a deployed method's result. Unexported fields beside exported ones can be
+// private on purpose, so the output only names them. If JSON has nothing but {} for some data, the call fails.
+func (c *caller) encodeForCaller(v reflect.Value) protocol.Result {
 	r := protocol.Result{JSON: c.directResults.JSON(v)}
 	if r.JSON == nil {
 		r = encode(v, false)
@@ -42,79 +43,70 @@ func (c *caller) encodeAndWarn(v reflect.Value) protocol.Result {
 	if r.JSON == nil { // the value can have a cycle
 		return r
 	}
-	if field := droppedValue(v); field != "" {
-		fmt.Fprintf(os.Stderr, "warning: the JSON of the result lacks the field %s: export it, give it the tag `json:\"-\"`, or call the method with tasks.Method\n", field)
+	field := unwritten.find(v)
+	if field == "" {
+		return r
 	}
+	const text = "the JSON of the result lacks the field %s: export it, give it the tag `json:\"-\"`, or call the method with tasks.Method"
+	if only := emptied.find(v); only != "" && bytes.Contains(r.JSON, []byte("{}")) { // an error has its text instead
+		return protocol.Result{Error: clip(fmt.Sprintf(text, only))}
+	}
+	fmt.Fprintf(os.Stderr, "warning: "+text+"\n", field)
 	return r
 }
 
-// warnOfUnsent names a field with data that the tag `farm:"-"` keeps out of an argument or a result.
-func warnOfUnsent(what string, v reflect.Value) {
-	if warning := unsent.Warning(what, v); warning != "" {
-		warnOnce("%s", warning)
-	}
+// lossSearch finds a field that JSON leaves out.
+type lossSearch struct {
+	hasMethod func(reflect.Value) bool // a method decides the JSON of the value
+	// counts reports whether such a field is a loss, given all fields of its struct.
+	counts func(field reflect.Value, all []jsonField) bool
 }
 
-// warnOfUnfilled names a field of a variable that JSON cannot set.
-func warnOfUnfilled(v any) {
-	if field := unfilledField(reflect.TypeOf(v), map[reflect.Type]bool{}); field != "" {
-		warnOnce("farm.Result cannot set the field %s: export it, give it the tag `json:\"-\"`, or use farm.ExactResult", field)
-	}
-}
+type jsonField = jsonfields.Field[reflect.Type]
 
-// droppedValue returns the name of a field that JSON does not write although it is not zero, or "".
-func droppedValue(v reflect.Value) (name string) {
-	if !v.IsValid() || !hasParts(v.Type()) || writesItself(v) {
+var (
+	// unwritten finds a field with data.
+	unwritten = lossSearch{writesItself, func(field reflect.Value, _ []jsonField) bool { return !field.IsZero() }}
+	// emptied finds such a field in a struct whose JSON has no field at all.
+	emptied = lossSearch{writesItself, func(field reflect.Value, all []jsonField) bool {
+		return !field.IsZero() && !slices.ContainsFunc(all, func(f jsonField) bool { return f.Fate == jsonfields.Shown })
+	}}
+	// unread finds any field.
+	unread = lossSearch{readsItself, func(reflect.Value, []jsonField) bool { return true }}
+)
+
+// find returns the name of the field, or "".
+func (s lossSearch) find(v reflect.Value) (name string) {
+	if !v.IsValid() || !hasParts(v.Type()) || s.hasMethod(v) {
 		return ""
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return droppedValue(v.Elem())
+		return s.find(v.Elem())
 	case reflect.Struct:
-		return droppedOfStruct(v)
+		return s.findInStruct(v)
 	}
 	if !hasParts(v.Type().Elem()) {
 		return ""
 	}
 	for _, element := range v.Seq2() {
-		if name := droppedValue(element); name != "" {
+		if name := s.find(element); name != "" {
 			return name
 		}
 	}
 	return ""
 }
 
-func droppedOfStruct(v reflect.Value) string {
-	for _, f := range fieldsOf(v.Type()) {
+func (s lossSearch) findInStruct(v reflect.Value) string {
+	all := fieldsOf(v.Type())
+	for _, f := range all {
 		field, err := v.FieldByIndexErr(f.Path) // fails at a nil pointer to an embedded struct
 		switch {
-		case err != nil, field.IsZero():
-		case isLostData(f):
+		case err != nil:
+		case isLostData(f) && s.counts(field, all):
 			return f.Name + " of " + v.Type().String()
 		case f.Fate == jsonfields.Shown:
-			if name := droppedValue(field); name != "" {
-				return name
-			}
-		}
-	}
-	return ""
-}
-
-// unfilledField returns the name of a field in a type that JSON does not read, or "".
-func unfilledField(t reflect.Type, seen map[reflect.Type]bool) string {
-	if t == nil || seen[t] || !hasParts(t) || t.Kind() == reflect.Interface || readsItself(t) {
-		return ""
-	}
-	seen[t] = true
-	if t.Kind() != reflect.Struct {
-		return unfilledField(t.Elem(), seen)
-	}
-	for _, f := range fieldsOf(t) {
-		switch {
-		case isLostData(f):
-			return f.Name + " of " + t.String()
-		case f.Fate == jsonfields.Shown:
-			if name := unfilledField(f.Type, seen); name != "" {
+			if name := s.find(field); name != "" {
 				return name
 			}
 		}
@@ -125,19 +117,22 @@ func unfilledField(t reflect.Type, seen map[reflect.Type]bool) string {
 // knownFields has the results of fieldsOf by their types.
 var knownFields sync.Map
 
-func fieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
+func fieldsOf(t reflect.Type) []jsonField {
 	fields, known := knownFields.Load(t)
 	if !known {
-		fields = jsonfields.All(t, jsonfields.Reflected)
+		isInLock := func(f jsonField) bool { // as the state of an embedded sync.Mutex is
+			return len(f.Path) > 1 && t.FieldByIndex(f.Path[:len(f.Path)-1]).Type.PkgPath() == "sync"
+		}
+		fields = slices.DeleteFunc(jsonfields.All(t, jsonfields.Reflected), isInLock)
 		knownFields.Store(t, fields)
 	}
-	return fields.([]jsonfields.Field[reflect.Type])
+	return fields.([]jsonField)
 }
 
-func isLostData(f jsonfields.Field[reflect.Type]) bool {
+func isLostData(f jsonField) bool {
 	isLeftOut := reflect.StructTag(f.Tag).Get("farm") == "-" || f.Type.PkgPath() == "sync" || f.Type.Size() == 0
-	isCacheOfMessage := f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl" || f.Name == "sizeCache"
-	return f.IsLost() && !isLeftOut && !isCacheOfMessage
+	isStateOfMessage := f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl" || f.Name == "sizeCache" || f.Name == "unknownFields"
+	return f.IsLost() && !isLeftOut && !isStateOfMessage
 }
 
 func hasParts(t reflect.Type) bool {
@@ -158,7 +153,7 @@ func writesItself(v reflect.Value) bool {
 	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-func readsItself(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
+func readsItself(v reflect.Value) bool {
+	p := reflect.PointerTo(v.Type())
 	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,7 +14,7 @@ import (
 	"farm/internal/run/program/protocol"
 )
 
-// A client converts the key unit_price for the field UnitPrice. This file warns of the keys that arrive without
+// A client converts the key unit_price for the field UnitPrice. This file refuses the keys that arrive without
 // that conversion, for example in a subtask.
 
 // isBatchOfMap reports whether a request comes from a map, whose client warns of such keys itself.
@@ -24,17 +23,17 @@ func isBatchOfMap(req *protocol.Request) bool {
 	return ok && req.Job != "" && strings.Trim(position, "0123456789") == ""
 }
 
-// warnOfMissedKey prints a warning for the first key of a request that has missed its field.
-func (c *caller) warnOfMissedKey(t reflect.Type, j []byte) {
+// checkKeys returns an error if a key of an input has missed its field.
+func (c *caller) checkKeys(t reflect.Type, j []byte) error {
 	if !c.checksKeys || bytes.IndexByte(j, '{') < 0 || predeclared(t) {
-		return
+		return nil
 	}
 	var tree any
 	_ = json.Unmarshal(j, &tree) // the parameter has read it
 	if key, field := missedKey(t, tree); key != "" {
-		c.checksKeys = false
-		fmt.Fprintf(os.Stderr, "warning: the key %.100q of an input has not filled the field %s, which stays zero; the tag `json:%.100[1]q` makes the field read it\n", key, field)
+		return fmt.Errorf("the key %.100q does not fill the field %s, which would stay zero: give the field the tag `json:%.100[1]q`", key, field)
 	}
+	return nil
 }
 
 // missedKey returns a key in decoded JSON that has only the words of a field which no key fills, and that field.

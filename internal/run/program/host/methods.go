@@ -83,7 +83,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		r = object.storeAfter(r)
 	}
 	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
-	resp.Lendable = req.Method.Object != 0 && !object.hasCaches()
+	resp.Lendable = req.Method.Object != 0 && !object.HasCaches()
 	if req.Method.Collect {
 		object.gauge.Keep(object.forgetOutlines)
 		object.gauge.Collect()
@@ -136,6 +136,7 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	if err := object.load(req.Method); err != nil {
 		return nil, err
 	}
+	object.switchCaches(req.Method.Read)
 	return c, object.prepareComparison(req.Method.Read)
 }
 
@@ -159,7 +160,7 @@ func (s *state) callerFor(method reflect.Value, req *protocol.Request) (*caller,
 	if req.Method.Exact {
 		c.encodeResult = encodeExactly
 	} else if req.Method.Object != 0 {
-		c.encodeResult = c.encodeAndWarn
+		c.encodeResult = c.encodeForCaller
 	}
 	return c, nil
 }

@@ -54,7 +54,7 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 	if o.gauge == nil { // after the first sample, so that the types do not count as memory of a namespace
 		o.gauge = newGauge()
 	}
-	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]value.Unit{}}
+	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]value.Unit{}, isDeployed: m.Object != 0}
 	s.Tracker.Notes = reportWhole
 	s.replan = func(instances []string) (*value.Receiver, error) { return o.sampleWith(receiver, instances) }
 	o.states[m.Object], o.last = s, s

@@ -66,12 +66,16 @@ func (s *state) reportChanges() bool {
 	return len(names) > 0
 }
 
-// hasCaches reports whether the receiver or a struct in its fields has a field that is never stored.
-func (s *state) hasCaches() bool {
-	for f := range s.Pointer.Type().Elem().Fields() {
-		if f.Tag.Get("farm") == "-" && f.Type.Size() > 0 { // a removed field has no size
-			return true
-		}
+// switchCaches gives the receiver the caches of its reads, or those of its calls.
+//
+// The reads of a large object run on the fields of its calls, but must answer like the reads of a small object,
+// which decode each version. So the two sides never see each other's caches, and each change drops the caches of
+// the reads. The calls keep theirs, as they would on a value in one process.
+func (s *state) switchCaches(isRead bool) {
+	if isRead == s.servesReads {
+		return
 	}
-	return !s.ClearCaches() // it has nothing to clear here, and knows the nested structs
+	taken := s.TakeCaches()
+	s.otherCaches.Restore()
+	s.servesReads, s.otherCaches = isRead, taken
 }

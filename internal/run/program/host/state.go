@@ -32,11 +32,16 @@ type state struct {
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
 	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
 
+	isDeployed bool
+
 	instances []string // schema.Binding.Instances, for which Receiver is made
 	// replan returns the sample of the receiver for other instances.
 	replan func(instances []string) (*value.Receiver, error)
 
 	converted map[string]unitHash // by first names; nil after a decoding and during a call
+
+	servesReads bool         // the receiver has the caches of the reads, see switchCaches
+	otherCaches value.Caches // those of the other side
 }
 
 // newReceiver plans the type of a receiver.
@@ -180,6 +185,7 @@ func (s *state) hasUnit(u value.Unit) bool {
 // It returns schema.Binding.Instances.
 func (s *state) bind() (instances []string) {
 	description := s.Schema()
+	description.Guarded = !s.isDeployed
 	text, _ := json.Marshal(description) // it has only strings
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
@@ -227,11 +233,10 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 
 // decode sets the stale fields from their units. It empties all caches, because these can depend on any field.
 func (s *state) decode(stale map[string]bool) error {
-	s.converted = nil
-	all := !s.ClearCaches()
+	s.converted, s.otherCaches = nil, nil
 	var units []value.Unit
 	for _, root := range s.Roots {
-		if !all && !stale[root.Name] {
+		if !stale[root.Name] {
 			continue
 		}
 		s.Tracker.Forget(root.Name)
@@ -240,6 +245,7 @@ func (s *state) decode(stale map[string]bool) error {
 			units = append(units, u)
 		}
 	}
+	s.TakeCaches()
 	for _, u := range units {
 		s.gauge.BeforeLoading(len(u.Data))
 		began := time.Now()
@@ -285,6 +291,7 @@ func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 	default:
 		change.Data = u.Data
 	}
+	s.otherCaches = nil
 	for _, name := range u.Names {
 		delete(s.units, name)
 	}

@@ -80,8 +80,7 @@ func (t *Task) Result(id string, v any) error {
 	if err := decode(d.JSON, v); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
 	}
-	warnOfUnfilled(v)
-	return nil
+	return checkDecoded(v)
 }
 
 // call sends data for the present input to the worker, and returns the reply.

@@ -37,7 +37,7 @@ type caller struct {
 	options  value.ReadOptions
 	forFold  bool
 
-	checksKeys    bool // see warnOfMissedKey
+	checksKeys    bool // see checkKeys
 	returnedError bool // the last call has returned an error
 
 	encodeResult  func(reflect.Value) protocol.Result // can be nil
@@ -224,10 +224,12 @@ func (c *caller) setArg(i int, j []byte) (err error) {
 	} else {
 		err = c.options.DecodeJSON(nil, c.args[i], j)
 	}
+	if err == nil {
+		err = c.checkKeys(c.args[i].Type(), j)
+	}
 	if err != nil {
 		return fmt.Errorf("argument %d: %w", i, err)
 	}
-	c.warnOfMissedKey(c.args[i].Type(), j)
 	return nil
 }
 

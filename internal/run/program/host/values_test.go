@@ -2,8 +2,15 @@ package host
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"net/url"
 	"reflect"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/runtime/protoimpl"
@@ -46,7 +53,68 @@ func TestCachesOfMessagesAreNoData(t *testing.T) {
 	if _, err := proto.Marshal(at); err != nil { // fills the caches
 		t.Fatal(err)
 	}
-	if field := droppedValue(reflect.ValueOf(at)); field != "" {
-		t.Errorf("a warning would name the field %s", field)
+	if err := errors.Join(CheckInput([]any{at}), checkDecoded(at)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestJSONDropsNoData(t *testing.T) {
+	type point struct{ x, y int }
+	type user struct {
+		Name string
+		hash string
+	}
+	type page struct {
+		sync.Mutex
+		Link  url.URL // has unexported fields behind a nil pointer
+		At    time.Time
+		Size  *big.Int
+		memo  int `json:"-"`
+		cache int `farm:"-"`
+	}
+	for _, c := range []struct {
+		value                 any
+		input, decoded, reply string // the field that each check refuses
+	}{
+		{value: &page{At: time.Now(), Size: big.NewInt(5), memo: 1, cache: 1}},
+		{value: &[]point{}},
+		{value: &user{Name: "ann"}, decoded: "hash"},
+		{value: &user{Name: "ann", hash: "x"}, input: "hash", decoded: "hash"},
+		{value: &map[string][]point{"a": {{y: 2}}}, input: "y", decoded: "x", reply: "y"},
+	} {
+		expect := func(check, got, field string) {
+			if refuses := strings.Contains(got, "the field "+field); refuses != (field != "") {
+				t.Errorf("%s of %+v gives %q, want the field %q", check, c.value, got, field)
+			}
+		}
+		expect("farm.Input", fmt.Sprint(CheckInput([]any{c.value})), c.input)
+		expect("farm.Result", fmt.Sprint(checkDecoded(c.value)), c.decoded)
+		expect("the result", new(caller).encodeForCaller(reflect.ValueOf(c.value)).Error, c.reply)
+	}
+}
+
+func TestKeyThatMissesItsField(t *testing.T) {
+	type line struct{ UnitPrice int }
+	type tagged struct {
+		UnitPrice int `json:"unit_price"`
+	}
+	call := func(function any, input string) protocol.Result {
+		c, err := callerOf(reflect.ValueOf(function), nil, &protocol.Request{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.call([]byte(input))
+	}
+	plain := func(l line) int { return l.UnitPrice }
+	if r := call(plain, `{"unit_price":5}`); !strings.Contains(r.Error, "`json:\"unit_price\"`") {
+		t.Errorf("the call gives %s, with the error %q", r.JSON, r.Error)
+	}
+	for _, r := range []protocol.Result{
+		call(plain, `{"UnitPrice":5,"unit_price":6,"colour":"red"}`),
+		call(func(l tagged) int { return l.UnitPrice }, `{"unit_price":5}`),
+	} {
+		if string(r.JSON) != "5" {
+			t.Errorf("the call gives %s, with the error %q", r.JSON, r.Error)
+		}
 	}
 }

@@ -701,7 +701,9 @@ func (w *writer) mapByBytes(pl *Plan, m reflect.Value) error {
 			twins = append(twins, twinNumber(*keyTime))
 			if keyTime.Location() != lastZone {
 				lastZone = keyTime.Location()
-				w.checkKeyZone(pl, *keyTime)
+				if err := w.checkKeyZone(*keyTime); err != nil {
+					return err
+				}
 			}
 		}
 		values.Index(i).SetIterValue(it)

@@ -16,6 +16,9 @@ var TimeType = reflect.TypeFor[time.Time]()
 const reasonEqualKeys = "a map with keys that would be equal when stored, such as one time in two *time.Location values " +
 	"(use UTC() or Unix() for keys), or values that differ only in the name of their type or in a field that is left out"
 
+const reasonKeyZone = "a map with a key whose *time.Location another process would replace, so that look-ups would miss it " +
+	"(use UTC() or Unix() for keys, or take the zone from a package-level variable)"
+
 // timeIn returns the first time in the key at p, or nil if its type has none.
 func timeIn(key *Plan, p unsafe.Pointer) *time.Time {
 	switch {
@@ -52,16 +55,15 @@ func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, after int) (tw
 	return twin
 }
 
-// checkKeyZone warns a program of a key that it will not find again in another process.
-func (w *writer) checkKeyZone(m *Plan, t time.Time) {
-	program, inProgram := w.g.engine.(ProgramEngine)
-	if !inProgram || twinNumber(t) > 0 {
-		return
+// checkKeyZone refuses a key that a program would not find again in another process.
+func (w *writer) checkKeyZone(t time.Time) error {
+	if _, inProgram := w.g.engine.(ProgramEngine); !inProgram || twinNumber(t) > 0 {
+		return nil
 	}
 	if loaded, err := parseTime(appendTime(nil, t)); err == nil && loaded.Location() != t.Location() {
-		program.Warn("a " + DeclaredName(m.ID) + " has a key whose *time.Location another process will replace, so look-ups will miss that key: " +
-			"use UTC() or Unix() for keys, or take the zone from a package-level variable")
+		return w.refuse("%s", reasonKeyZone)
 	}
+	return nil
 }
 
 // withoutMonotonic returns the address of the struct at p. For a type such as "type Date time.Time" it returns a copy

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/internal/program/schema"
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
 )
@@ -601,7 +602,7 @@ func (c *converter) otherVersion(p part, to *codec.Plan) bool {
 	case lost == "":
 		c.members(given, to)
 	case c.links != nil:
-		c.fail("field %s is gone from %s", lost, valuejson.DescribeType(to))
+		c.fail("field %s is gone from %s, and the line %s would discard its data", lost, valuejson.DescribeType(to), schema.RemovedField(lost))
 	case p.desc().Name == to.Name:
 		c.fail("%s has no field %q", valuejson.DescribeType(to), lost)
 	}

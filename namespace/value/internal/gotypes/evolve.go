@@ -24,6 +24,12 @@ func IsVersionOf(sample, unit []byte) (is bool) {
 	return is && err == nil
 }
 
+// IsZero reports whether a root of a unit has the zero value, so that no data is lost with it. It reports false for an incomplete unit.
+func IsZero(unit []byte, root int) (is bool) {
+	err := codec.Caught(func() { is = openRoot(unit, root, valuejson.MarshalOptions{}).isZero() })
+	return is && err == nil
+}
+
 // isVersionOf reports whether the type of a part is another version of a type.
 func (p part) isVersionOf(to *codec.Plan) bool {
 	pair := typePair{p.typ, to}

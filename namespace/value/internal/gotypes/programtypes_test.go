@@ -283,7 +283,6 @@ func TestWarningsOfPrograms(t *testing.T) {
 	for name, c := range map[string]struct{ got, want string }{
 		"shared pointer":     {warningsOf(t, anyField{plan}, registry), "the field V shares a *token.Position with the package-level variable plans.All"},
 		"copied pointer":     {warningsOf(t, anyField{new(*plan)}, registry), ""},
-		"zone of a call":     {warningsOf(t, in(time.FixedZone("Call", 60)), nil), "look-ups will miss"},
 		"zone of a variable": {warningsOf(t, in(zone), zone), ""},
 		"UTC":                {warningsOf(t, in(time.UTC), nil), ""},
 	} {

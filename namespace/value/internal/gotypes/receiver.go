@@ -113,16 +113,6 @@ func (r *Receiver) declarations() schema.Receiver {
 	return s
 }
 
-// ClearCaches zeroes the fields that are not stored. It reports false if the stored fields can contain further such fields.
-func (r *Receiver) ClearCaches() (complete bool) {
-	for f, v := range r.Pointer.Elem().Fields() {
-		if isLeftOut(f) {
-			settable(v).SetZero()
-		}
-	}
-	return !r.types.hasCacheBelow(r.plan)
-}
-
 // Decode sets the fields of a unit. Their types can be other versions of the stored types. With adopt, a single field
 // also takes a value of another type that it can hold without a loss.
 func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {

@@ -78,6 +78,12 @@ func (s *Shelf) Do(deed string) error {
 	return nil
 }
 
+// Tell adds 1, and sends a message.
+func (s *Shelf) Tell(namespace, call string) {
+	s.Put(1)
+	farm.Send(namespace, call, 0)
+}
+
 func (s *Shelf) Hear(farm.Reply[Sight]) {}
 
 // Tally has a cache that Put does not empty.
