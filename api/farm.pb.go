@@ -6493,6 +6493,9 @@ type JobSpec struct {
 	FoldArgs        map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold
 	Here            *Here             `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                                                                                   // for commands that run in the folder of the client
 	FileAttributes  bool              `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`                                                        // as in the Work of each task
+	// The fold matches the keys of results like those of inputs. The leader sets it for each new job with a fold, so a job of
+	// release 0.11 keeps its total.
+	FoldMatchesKeys bool `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6656,6 +6659,13 @@ func (x *JobSpec) GetHere() *Here {
 func (x *JobSpec) GetFileAttributes() bool {
 	if x != nil {
 		return x.FileAttributes
+	}
+	return false
+}
+
+func (x *JobSpec) GetFoldMatchesKeys() bool {
+	if x != nil {
+		return x.FoldMatchesKeys
 	}
 	return false
 }
@@ -7563,6 +7573,7 @@ type Task struct {
 	// for failed inputs.
 	Results      [][]byte      `protobuf:"bytes,18,rep,name=results,proto3" json:"results,omitempty"`
 	Encoded      []byte        `protobuf:"bytes,1660,opt,name=encoded,proto3" json:"encoded,omitempty"` // for a method with Work.is_message: the value in farm's own encoding
+	Exact        [][]byte      `protobuf:"bytes,2316,rep,name=exact,proto3" json:"exact,omitempty"`     // as in Outcome; for a job with a fold, Outcome.encoded
 	Order        uint64        `protobuf:"varint,19,opt,name=order,proto3" json:"order,omitempty"`
 	Inputs       [][]byte      `protobuf:"bytes,50,rep,name=inputs,proto3" json:"inputs,omitempty"`                                  // only if GetTask.inputs is set
 	Fitted       [][]byte      `protobuf:"bytes,1642,rep,name=fitted,proto3" json:"fitted,omitempty"`                                // with inputs: the form in which the function gets them, if that differs
@@ -7822,6 +7833,13 @@ func (x *Task) GetResults() [][]byte {
 func (x *Task) GetEncoded() []byte {
 	if x != nil {
 		return x.Encoded
+	}
+	return nil
+}
+
+func (x *Task) GetExact() [][]byte {
+	if x != nil {
+		return x.Exact
 	}
 	return nil
 }
@@ -8401,8 +8419,11 @@ type Outcome struct {
 	// For a fold: the results as units of one variable each (docs/develop/format.md). An element is
 	// empty if the JSON contains the complete value. result_type is the Go type of all results if it
 	// is a simple type.
-	Encoded        [][]byte      `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
-	ResultType     string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	Encoded    [][]byte `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
+	ResultType string   `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	// For clients in Go: the value of a cell, or the results of its function, as units of one variable each. An element is
+	// empty or absent if the JSON contains the complete value. Clients of release 0.11 would take encoded for a method's result.
+	Exact          [][]byte      `protobuf:"bytes,2537,rep,name=exact,proto3" json:"exact,omitempty"`
 	ValueMissing   string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // the fields from here on are the same as in Task
 	ValueShown     []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`
 	StdoutBytes    uint64        `protobuf:"varint,155,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
@@ -8534,6 +8555,13 @@ func (x *Outcome) GetResultType() string {
 		return x.ResultType
 	}
 	return ""
+}
+
+func (x *Outcome) GetExact() [][]byte {
+	if x != nil {
+		return x.Exact
+	}
+	return nil
 }
 
 func (x *Outcome) GetValueMissing() string {
@@ -21605,7 +21633,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\x94\x06\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xc1\x06\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -21628,7 +21656,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x12<\n" +
 	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
 	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
-	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x1a8\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12+\n" +
+	"\x11fold_matches_keys\x18\xbd\a \x01(\bR\x0ffoldMatchesKeys\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -21702,7 +21731,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x9b\x14\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb2\x14\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21729,7 +21758,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bfinished\x18\x10 \x01(\x03R\bfinished\x12\x16\n" +
 	"\x06causes\x18\x11 \x03(\tR\x06causes\x12\x18\n" +
 	"\aresults\x18\x12 \x03(\fR\aresults\x12\x19\n" +
-	"\aencoded\x18\xfc\f \x01(\fR\aencoded\x12\x14\n" +
+	"\aencoded\x18\xfc\f \x01(\fR\aencoded\x12\x15\n" +
+	"\x05exact\x18\x8c\x12 \x03(\fR\x05exact\x12\x14\n" +
 	"\x05order\x18\x13 \x01(\x04R\x05order\x12\x16\n" +
 	"\x06inputs\x182 \x03(\fR\x06inputs\x12\x17\n" +
 	"\x06fitted\x18\xea\f \x03(\fR\x06fitted\x12\x14\n" +
@@ -21812,7 +21842,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xff\x06\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\x96\a\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -21829,7 +21859,8 @@ const file_farm_proto_rawDesc = "" +
 	"file_names\x183 \x01(\fR\tfileNames\x12\x19\n" +
 	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12 \n" +
 	"\vresult_type\x18\x97\x01 \x01(\tR\n" +
-	"resultType\x12$\n" +
+	"resultType\x12\x15\n" +
+	"\x05exact\x18\xe9\x13 \x03(\fR\x05exact\x12$\n" +
 	"\rvalue_missing\x18\x99\x01 \x01(\tR\fvalueMissing\x12 \n" +
 	"\vvalue_shown\x18\x9a\x01 \x01(\fR\n" +
 	"valueShown\x12\"\n" +

@@ -113,8 +113,8 @@ func TestGoValues(t *testing.T) {
 	for name, test := range map[string]func(goUser){"types of JSON": testTypesOfJSON, "beyond JSON": testBeyondJSON, "losses": testLosses,
 		"late declaration": testLateDeclaration, "grown receiver": testGrownReceiver,
 		"two forms": testTwoForms, "growth under code": testGrowthUnderCode, "program inputs": testProgramInputs, "memory": testReadMemory,
-		"inputs with methods": testInputsWithMethods,
-		"declared":            testDeclared, "growth": testGrowth, "years": testYears, "unexported": testUnexported, "copies": testCopies, "further fields": testFurtherFields,
+		"inputs with methods": testInputsWithMethods, "cell results": testCellResults, "map results": testMapResults, "edited JSON": testEditedJSON,
+		"declared": testDeclared, "growth": testGrowth, "years": testYears, "unexported": testUnexported, "copies": testCopies, "further fields": testFurtherFields,
 		"scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
 		t.Run(name, func(t *testing.T) { test(goUser{c, t, t.Context()}) })
 	}
@@ -185,11 +185,10 @@ func testTypesOfJSON(u goUser) {
 func testBeyondJSON(u goUser) {
 	type beside struct {
 		Shade shade
-		at    point
 		Err   error
 	}
-	for i, v := range []any{[]byte{255}, "\xff", uint64(math.MaxUint64), []int(nil), (*account)(nil), map[point]int{{1, 2}: 3}, 2i,
-		beside{1, point{1, 2}, io.EOF}, beside{Err: errors.New("e")}, pair[*chain]{A: &chain{1, &chain{n: 2}}},
+	for i, v := range []any{[]byte{255}, "\xff", uint64(math.MaxUint64), []int(nil), (*account)(nil), map[pair[int]]int{{1, 2}: 3}, 2i,
+		beside{1, io.EOF}, beside{Err: errors.New("e")}, pair[*account]{A: &account{Spent: 2}},
 		map[string]any{"n": int64(1<<53 + 1), "b": []byte{1}}, map[float64]bool{0.5: true}} {
 		u.roundTrip(fmt.Sprint("beyond", i), v)
 	}
@@ -311,20 +310,14 @@ func testGrowth(u goUser) {
 		Limit *int
 	}
 	next := account{Spent: 10, plan: point{1, 2}}
-	for _, v := range []any{first, unlimited, next} {
+	for _, v := range []any{first, unlimited} {
 		u.roundTrip("loose", v)
 	}
 	declaredTrip(u, "loose", next)
-	u.roundTrip("noted", struct {
-		Spent int
-		note  string
-	}{10, "a"})
-	for _, space := range []string{"loose", "noted"} { // with a map[string]any, the comparison would be false
-		imports := fmt.Sprintf("import n %q\n", nsimport.Prefix+space)
-		_, err := u.Run(u.ctx, tasks.Task{Source: imports + `n.x["Spent"] == 10`})
-		u.refused(err, "cannot index")
-		u.cell("", imports+`n.x.(map[string]any)["Spent"]`, "10")
-	}
+	imports := fmt.Sprintf("import n %q\n", nsimport.Prefix+"loose")
+	_, err := u.Run(u.ctx, tasks.Task{Source: imports + `n.x["Spent"] == 10`})
+	u.refused(err, "cannot index") // with a map[string]any, the comparison would be false
+	u.cell("", imports+`n.x.(map[string]any)["Spent"]`, "10")
 	u.roundTrip("used", first)
 	u.cell("used", `x["Spent"] == 10`, "true")
 	u.refused(u.Namespace("used").Set(u.ctx, "x", unlimited), "cells may rely on the type map[string]int")
@@ -333,7 +326,7 @@ func testGrowth(u goUser) {
 	u.cell("typed", "before := account{Spent: x.Spent}", "")
 	declaredTrip(u, "typed", next)
 	u.cell("typed", "int(x.plan.y+before.plan.y) + before.Spent", "12")
-	_, err := old.Get(u.ctx, u.Namespace("typed"))
+	_, err = old.Get(u.ctx, u.Namespace("typed"))
 	u.refused(err, `has no field "plan"`)
 	declaredTrip(u, "typed", unlimited)
 	u.cell("typed", "x.plan.y", "0")

@@ -53,7 +53,7 @@ func writeFolder(t *testing.T, dir string, contents map[string]string) (files []
 }
 
 // expectedWarnings matches the warnings that the generated values cause on purpose.
-var expectedWarnings = regexp.MustCompile(`(?m)^.* WARN farm: (of the type \S+ farm stores the unexported fields|a \S+ has slices that overlap).*\n`)
+var expectedWarnings = regexp.MustCompile(`(?m)^.* WARN farm: a \S+ has slices that overlap.*\n`)
 
 // Values of generated types arrive unchanged through each pair of a way in and a way out. Compiled Go is the oracle.
 func TestValueRoads(t *testing.T) {

@@ -2,7 +2,6 @@ package compat
 
 import (
 	"bytes"
-	"context"
 	"log"
 	"math/big"
 	"os"
@@ -38,11 +37,9 @@ func (u goUser) warns(want string, f func()) {
 type (
 	timeSource interface{ Now() time.Time }
 	fixedClock struct{ At int }
-	funcClock  struct{ Read func() time.Time }
 )
 
 func (c fixedClock) Now() time.Time { return time.Unix(int64(c.At), 0) }
-func (c funcClock) Now() time.Time  { return c.Read() }
 
 func testUnexported(u goUser) {
 	n := u.Namespace("unexported")
@@ -63,7 +60,9 @@ func testUnexported(u goUser) {
 	prices, rates, sum, held := &priceList{mu: sync.Mutex{}, Seat: 12, round: func(n int) int { return n }}, map[string]int{"a": 2}, big.NewInt(2), new(2.0)
 	for _, stored := range []timeSource{nil, fixedClock{1}} {
 		sent := invoice{Seats: 3, prices: &priceList{Seat: 10}, rates: map[string]int{"a": 1}, sum: big.NewInt(1), held: 1.0, clock: stored, cache: 1}
-		u.ok(n.Set(u.ctx, "invoice", sent))
+		u.refused(n.Set(u.ctx, "invoice", sent), "the unexported field prices")
+		asMap := map[string]any{"Seats": 3, "prices": sent.prices, "rates": sent.rates, "sum": sent.sum, "held": 1.0, "clock": stored}
+		u.ok(n.Set(u.ctx, "invoice", asMap)) // as release 0.11 has stored the struct
 		got := invoice{prices: prices, rates: rates, sum: sum, held: held, clock: fixedClock{2}, cache: 2}
 		u.ok(n.Get(u.ctx, "invoice", &got))
 		u.equal([]any{prices.Seat, rates["a"], sum.String(), *held}, []any{12, 2, "2", 2.0})
@@ -81,9 +80,9 @@ func testUnexported(u goUser) {
 
 	type service struct {
 		N     int
-		clock timeSource
+		clock timeSource `farm:"-"`
 	}
-	u.ok(n.Set(u.ctx, "service", service{1, funcClock{time.Now}}))
+	u.ok(n.Set(u.ctx, "service", service{1, fixedClock{1}}))
 	u.cell("unexported", `service["N"]`, "1")
 
 	type settings struct{ Port int }
@@ -104,7 +103,7 @@ func testUnexported(u goUser) {
 	}
 	filled := &registry{N: 1}
 	filled.seen.Store("a", 1)
-	u.warns("cannot store the unexported fields seen", func() { u.ok(n.Set(u.ctx, "registry", filled)) })
+	u.refused(u.Update(u.ctx, func(tx *tasks.Tx) error { return tx.Namespace("unexported").Set("registry", filled) }), "the unexported field seen")
 }
 
 func testCopies(u goUser) {
@@ -124,16 +123,15 @@ func testCopies(u goUser) {
 	u.equal(&twice[0][0] == &twice[1][0], false)
 
 	type node struct {
-		Kids   []*node
-		Next   *node
-		parent *node
+		Kids []*node
+		Next *node
 	}
 	ring, tree, leaf := &node{}, &node{}, &node{}
-	ring.Next, tree.Kids, leaf.parent = ring, []*node{leaf, leaf}, tree
-	u.cell("copies", "type node struct{ Kids []*node; Next, parent *node }; var ring, tree *node", "")
+	ring.Next, tree.Kids = ring, []*node{leaf, leaf}
+	u.cell("copies", "type node struct{ Kids []*node; Next *node }; var ring, tree *node", "")
 	u.ok(n.Set(u.ctx, "ring", ring))
 	u.ok(n.Set(u.ctx, "tree", tree))
-	u.cell("copies", "[]bool{ring.Next == ring, tree.Kids[0] == tree.Kids[1], tree.Kids[1].parent == tree}", "[true,true,true]")
+	u.cell("copies", "[]bool{ring.Next == ring, tree.Kids[0] == tree.Kids[1]}", "[true,true]")
 
 	// Copies of these values would exceed the limits of a variable.
 	tables := slices.Repeat([][]float64{make([]float64, 100_000)}, 1000)
@@ -153,47 +151,18 @@ func testCopies(u goUser) {
 
 func testFurtherFields(u goUser) {
 	n := u.Namespace("further")
-	u.cell("further", `var settings struct{ Steps int }; counts := map[string]int{}`, "")
+	u.cell("further", `var settings struct{ Steps int }`, "")
 	type pushed struct {
 		Steps  int
 		Output string
 	}
-	type committed struct {
-		Steps int
-		Label string
-	}
-	type noted struct {
-		N    int
-		note string
-	}
-	text := logged(func() {
-		u.ok(n.Set(u.ctx, "settings", pushed{1, "secret"}))
-		u.ok(n.Set(u.ctx, "settings", pushed{2, "secret"}))
-		u.ok(u.Update(u.ctx, func(tx *tasks.Tx) error { return tx.Namespace("further").Set("settings", committed{3, "secret"}) }))
-		u.ok(n.Set(u.ctx, "counts", noted{4, "secret"}))
-	})
-	u.cell("further", `settings.Steps + counts["N"]`, "7")
-	for word, want := range map[string]int{`"Output"`: 1, `"Label"`: 1, `"note"`: 1, "stores the unexported fields note": 1, "secret": 0} {
-		if got := strings.Count(text, word); got > want || (got < want && !repeated) {
-			u.t.Errorf("the log has %s %d times, want %d:\n%s", word, got, want, text)
-		}
-	}
-	repeated = true
-	u.refused(tasks.DeclareVar[struct{ Other string }]("settings").Set(u.ctx, n, struct{ Other string }{"x"}), `has no field "Other"`)
-
-	ctx, stop := context.WithCancel(u.ctx)
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	defer stop()
-	mux, set := tasks.NewMux(), tasks.Declare[int, int]("further", tasks.Task{})
-	set.Handle(mux, func(ctx context.Context, steps int) (int, error) {
-		return 0, tasks.FromContext(ctx).Tx(ctx).Namespace("further").Set("settings", pushed{steps, "x"})
-	})
-	serving.Go(func() { _ = u.Serve(ctx, mux, tasks.WorkerOptions{}) })
-	info, err := u.Run(u.ctx, set.Task(5))
-	u.ok(err)
-	u.equal(err == nil && strings.Contains(info.Notice, `"Output"`), true)
+	const refusal = `has no field "Output"`
+	u.ok(n.Set(u.ctx, "settings", pushed{Steps: 1}))
+	u.refused(n.Set(u.ctx, "settings", pushed{2, "a"}), refusal)
+	u.refused(u.Update(u.ctx, func(tx *tasks.Tx) error { return tx.Namespace("further").Set("settings", pushed{3, "a"}) }), refusal)
+	u.refused(tasks.DeclareVar[struct{ Output string }]("settings").Set(u.ctx, n, struct{ Output string }{"a"}), refusal)
+	u.refused(n.SetJSON(u.ctx, "settings", []byte(`{"Steps":4,"Output":"a"}`)), refusal)
+	u.cell("further", "settings.Steps", "1")
+	u.ok(n.SetJSONData(u.ctx, "settings", []byte(`{"Steps":5,"Output":"a"}`)))
+	u.cell("further", "settings.Steps", "5")
 }
-
-// repeated is true if the test has run before in this process, which has then logged its warnings.
-var repeated bool

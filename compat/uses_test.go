@@ -20,7 +20,12 @@ import (
 // corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
 // TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
 var corrected = map[string]string{
-	`\+ refused: .*farm.Result cannot set the field`: "the field stayed zero, whatever the earlier task had returned",
+	`\+ refused: .*farm.Result cannot set the field`:        "the field stayed zero, whatever the earlier task had returned",
+	`by cell-result\n- .*\n\+ \d`:                           "the result of a cell has lost unexported fields, types and shared memory",
+	`read by GatherJSON\n- .*\n\+ \[`:                       "the JSON of a variable has lacked its unexported fields",
+	`\+ refused: .*which each reader of the variable would`: "Set has published unexported fields",
+	`\+ refused: .*so it would clear its data`:              "JSON has cleared the data that it lacks",
+	`^not-stored.* by SetJSON .*\n- .*\n\+ .*has no field`:  "SetJSON has dropped a key without a place",
 }
 
 // gateUses is the size of a short run, with the seed of the gate.

@@ -16,6 +16,8 @@ type assignment struct {
 	data     []byte
 	declared Items    // the imports and types that it adds or changes
 	removed  []string // keys of the types that nothing uses any more
+
+	gaps value.Gaps // of the JSON from which data was made
 }
 
 // first returns the value for a variable that does not exist.
@@ -156,7 +158,10 @@ func (x Given) convert(items Items, v item.Var) (a assignment, err error) {
 	if x.Unit {
 		a.data, err = x.Mode.Convert(v.Data, x.Value, opt)
 	} else {
-		a.data, err = opt.FromJSON(v.Data, 0, x.Value)
+		opt.Unexported, opt.Gaps = true, value.Gaps{}
+		if a.data, err = opt.FromJSON(v.Data, 0, x.Value); err == nil {
+			a.gaps = opt.Gaps
+		}
 	}
 	return a, err
 }

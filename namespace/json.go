@@ -102,7 +102,8 @@ func lookupVariable(items Items, name string) (item.Var, int, error) {
 
 // SetJSON returns the delta that sets a variable to a JSON value.
 //
-// An existing variable keeps its type. The type of a new variable follows from the value: int for
+// An existing variable keeps its type, and keys can fill its unexported fields. SetJSON refuses to clear data about which the
+// JSON says nothing. The type of a new variable follows from the value: int for
 // integers, float64 for other numbers, string, bool, a slice or a map from string of one of these
 // if all elements agree, otherwise []any or map[string]any.
 //
@@ -136,6 +137,7 @@ type Given struct {
 	// items have them all.
 	Variables func() Items
 	// Warn gets a notice about the fields of a unit that an existing variable lacks. If it is nil, such fields are an error.
+	// Only clients of release 0.11 ask for the notice.
 	Warn func(notice string)
 	// Engine becomes the engine of the namespace, unless it is "". Set it only if the namespace is empty.
 	Engine string
@@ -191,8 +193,8 @@ func (x Given) set(items Items, name string) (Delta, error) {
 		if err != nil {
 			err = x.adviseFloats(err, items, name, v.Type)
 		}
-		if err == nil && !x.Unit && !x.isExact() {
-			err = checkForeignJSON(items, name, v, x.Value, a.data)
+		if _, readsItself := errors.AsType[*value.MethodError](err); err == nil || readsItself {
+			err = cmp.Or(x.checkReplacement(items, name, v, a), err)
 		}
 	}
 	if err != nil {

@@ -172,7 +172,8 @@ type Run struct {
 	// Strict refuses inputs with unknown fields or with arrays of another length than the
 	// parameter's type.
 	Strict bool `json:"strict,omitempty"`
-	// Fit converts the inputs for the parameters of the function: the key unit_price fills the field UnitPrice.
+	// Fit converts the inputs for the parameters of the function: the key unit_price fills the field UnitPrice. With Last,
+	// it converts only keys, and fails the run if a field stays unfilled beside a key that fills no field.
 	Fit bool `json:"fit,omitempty"`
 	// Fold also encodes results whose JSON is not exact, because they become inputs of another
 	// run.
@@ -200,6 +201,8 @@ type RunResult struct {
 	// the cell has no such value or if the value cannot be encoded, as with functions and
 	// channels.
 	Value []byte `json:"value,omitempty"`
+	// Exact is the value for a client in Go, if JSON lacks something of it.
+	Exact []byte `json:"exact,omitempty"`
 	// JSON is the value as encoding/json writes it.
 	JSON json.RawMessage `json:"json,omitempty"`
 	// Missing explains why a value has no JSON: the JSON is too large, or the value contains
@@ -231,6 +234,7 @@ type RunResult struct {
 type CallResult struct {
 	JSON    json.RawMessage `json:"json,omitempty"`
 	Encoded []byte          `json:"encoded,omitempty"` // encoded result, see Run.Fold
+	Exact   []byte          `json:"exact,omitempty"`   // as in RunResult, unless there is Encoded
 	Missing string          `json:"missing,omitempty"` // reason why a result has no JSON
 	Error   string          `json:"error,omitempty"`
 }

@@ -154,7 +154,7 @@ func (h Handler[In, Out]) Result(ctx context.Context, c *Client, id string) (out
 // a *TaskError. If it has not ended, or does not call this handler, the error is ErrConflict. If an interface in Out would
 // get a rounded integer, or the log of the task says that an exported field has lost its value, Decode returns the rest of
 // the result with ErrInvalid. It ignores fields that Out lacks, but a result of which Out reads nothing is ErrInvalid too,
-// unless each field of Out can be nil or has the tag option omitempty or omitzero.
+// unless each field of Out is a pointer or has the tag option omitempty or omitzero.
 func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 	switch {
 	case task.Handler != h.name:

@@ -24,7 +24,6 @@ func checkRead(task *Info, decoded reflect.Value) error {
 	_ = json.Unmarshal(task.Value, &tree) // the caller has decoded it
 	var r reading
 	if r.readsAny(decoded.Type(), tree) || r.missed == "" {
-		warnOnce(r.doubt)
 		return nil
 	}
 	return fmt.Errorf("%w: task %s has succeeded, but nothing of its result fits the type %v, which lacks the field %.100q; "+
@@ -64,7 +63,6 @@ func readsItself(t reflect.Type) bool {
 // reading compares decoded JSON with a type.
 type reading struct {
 	missed string // the first key that has data, but no field
-	doubt  string // a warning about a field that counts as optional only because it can be nil
 	fields map[reflect.Type][]jsonfields.Field[reflect.Type]
 }
 
@@ -112,21 +110,10 @@ func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
 
 // isOptional reports whether a result can omit all fields of a struct.
 func (r *reading) isOptional(t reflect.Type) bool {
-	untagged := ""
-	for _, f := range r.fields[t] {
-		switch k := f.Type.Kind(); {
-		case f.OmitEmpty, f.OmitZero:
-		case k == reflect.Pointer, k == reflect.Slice, k == reflect.Map, k == reflect.Interface:
-			untagged = f.Name
-		default:
-			return false
-		}
+	isRequired := func(f jsonfields.Field[reflect.Type]) bool {
+		return !f.OmitEmpty && !f.OmitZero && f.Type.Kind() != reflect.Pointer
 	}
-	if untagged != "" && r.missed != "" {
-		r.doubt = fmt.Sprintf("a result has no field of the type %v, so %s is nil; the worker may have another version of that type. "+
-			"If the result can omit the field, give it the tag option omitempty", t, untagged)
-	}
-	return len(r.fields[t]) > 0
+	return len(r.fields[t]) > 0 && !slices.ContainsFunc(r.fields[t], isRequired)
 }
 
 // isBlank reports whether decoded JSON is what a missing key would mean too.

@@ -61,7 +61,8 @@ func TestDeclaredResultWithoutItsOptionalFields(t *testing.T) {
 	}
 	checkUnread[complaints](t, `{"Imported":20}`, "")
 	checkUnread[[]complaints](t, `[{"Imported":20}]`, "")
-	checkUnread[struct{ Rejected []int }](t, `{"Imported":20}`, "")
+	checkUnread[struct{ Rejected *[]int }](t, `{"Imported":20}`, "")
+	checkUnread[struct{ Rejected []int }](t, `{"Imported":20}`, "Imported")
 	checkUnread[complaints](t, `{"First":{"Row":3}}`, "Row")
 	checkUnread[required](t, `{"Imported":20}`, "Imported")
 }

@@ -28,7 +28,6 @@ type sentValue struct {
 // fill adds the value to a request.
 func (x *sentValue) fill(q *api.SetKey) {
 	q.Unit, q.Mode, q.Parts = x.unit, uint32(x.mode), x.manifest
-	q.Lenient = x.unit && x.mode != value.Exact
 	if x.manifest == nil {
 		q.Json = x.data
 	}
@@ -46,6 +45,9 @@ func encode(v reflect.Value, mode value.Mode) (*sentValue, error) {
 			remedy = `; the tag farm:"-" leaves a field out`
 		}
 		return nil, fmt.Errorf("%w: value%s is %s%s", ErrInvalid, e.Path, e.Reason, remedy)
+	}
+	if _, ok := errors.AsType[*value.MismatchError](err); ok {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLimit, err)

@@ -398,6 +398,7 @@ type Info struct {
 	DuplicateSubtasks map[string]string
 
 	encoded []byte // exact result of a call with encoded arguments
+	exact   []byte // exact value of a cell, if its JSON lacks something
 
 	sentUnordered bool // see partTimes
 	sentNothing   bool // if false, the task may have sent messages
@@ -426,22 +427,17 @@ func (i *Info) Err() error {
 	}
 }
 
-// Decode stores the result of the task in v, like json.Unmarshal. It returns ErrNotFound if the
-// task has no result, and ErrLimit if the Info does not contain it; then Missing has the reason.
-// The result of a task from Method or Program.Method arrives exactly, without JSON. The result of a cell
-// lacks its unexported fields, and Decode logs a warning if v has such fields.
+// Decode stores the result of the task in v. It returns ErrNotFound if the task has no result, and ErrLimit if the
+// Info does not contain it; then Missing has the reason.
+//
+// The result of a task from Method or Program.Method arrives exactly, without JSON. So does the result of a cell, with
+// its unexported fields, if v has the same structure. Other types read it like json.Unmarshal, but the error is
+// ErrInvalid if a field stays unfilled while a part of the result fills no field. Other results are JSON.
 func (i *Info) Decode(v any) error {
 	if len(i.encoded) > 0 {
 		return i.decodeExactly(v)
 	}
-	if i.Missing != "" {
-		return fmt.Errorf("%w: the result of task %s is missing: %s", ErrLimit, i.ID, i.Missing)
-	}
-	if i.Value == nil {
-		return fmt.Errorf("%w: task %s has no result", ErrNotFound, i.ID)
-	}
-	warnOnce(i.hiddenData(v))
-	return json.Unmarshal(i.Value, v)
+	return i.decodeValue(v)
 }
 
 func newInfo(t *api.Task) *Info {
@@ -463,6 +459,9 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()
+	if exact := t.GetExact(); len(exact) == 1 && len(t.GetResults()) == 0 {
+		i.takeExact(exact[0])
+	}
 	i.sentUnordered, i.sentNothing = t.GetSentUnordered(), t.GetSentNothing()
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}

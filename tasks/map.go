@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"farm/internal/base/text/plainjson"
-	"farm/internal/work/finding"
 	"farm/tasks/internal/job"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
@@ -198,8 +197,8 @@ func (r *MapRun) Progress() (submitted, done int64) { return r.progress.Counts()
 
 // Doubts returns a sentence for each of the first few reasons why a result can be out of date that the map has reused, or has
 // found in the job that it continues. An example is a changed file that the command line does not name, or a continued job
-// that keeps another Strict, FoldAnyOrder or Engine. It also returns the warnings about the inputs, and after Fold
-// the warning about a fold that can read nothing of its results. Call Doubts after the map has ended.
+// that keeps another Strict, FoldAnyOrder or Engine. It also returns the warnings about the inputs.
+// Call Doubts after the map has ended.
 func (r *MapRun) Doubts() []string {
 	doubts := r.progress.Doubts()
 	for _, w := range r.findings.Warnings() {
@@ -233,14 +232,7 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	if err := r.c.checkFoldAlone(ctx, ended, false); err != nil {
 		return nil, err
 	}
-	last, err := r.waitForOwn(ctx, job.LastFold)
-	if err != nil {
-		return last, err
-	}
-	if warning := finding.OfFoldTask(last.Stderr); warning != "" {
-		r.findings.Warn(finding.Warning(finding.FoldJSON, r.spec.FoldCall, "%s", warning))
-	}
-	return last, nil
+	return r.waitForOwn(ctx, job.LastFold)
 }
 
 // waitForOwn is Client.Wait for a task of the job. After the end of that task, another one can get its ID.
@@ -254,7 +246,7 @@ func (r *MapRun) waitForOwn(ctx context.Context, task string) (*Info, error) {
 
 // Results executes the map and yields one result for each input, in the order of the inputs. For an
 // input that failed, it yields an *InputError and continues. Any other error is a *MapError,
-// and the last element.
+// and the last element. The results are JSON; [InputResult.Decode] also reads their unexported fields.
 //
 // Results submits inputs ahead of the results that the loop has taken, but keeps few results in
 // memory. If the loop ends early, because of an error, the context or a break, Results cancels the

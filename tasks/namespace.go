@@ -73,7 +73,10 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 // names the field. A new variable gets the type of the JSON of v if that type holds it, so cells see a struct as a map.
 // Use a [Var] to keep the Go type.
 //
-// Get into the same type returns an equal value, with unexported fields, NaN and any bytes in strings. The JSON methods and tags of
+// Each reader of the variable sees all that is stored. So the error is also ErrInvalid if an unexported field of your own types
+// has data: use a Var to store that field, or the tag `farm:"-"` to leave it out. The types of libraries keep their fields.
+//
+// Get into the same type returns an equal value, with NaN and any bytes in strings. The JSON methods and tags of
 // a type define what is stored of it. Locks stay behind, and so do unexported functions, channels, files and connections.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
 	return n.set(ctx, key, reflect.ValueOf(v), value.Loose)
@@ -91,15 +94,15 @@ func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode v
 }
 
 // SetJSON sets a variable to a JSON value of at most MaxSetBytes. It waits for its turn among the
-// tasks of the namespace. Errors include ErrLimit.
+// tasks of the namespace. Errors include ErrLimit, and ErrInvalid if the variable's type has no place for a key, if an
+// array has another length, or if the set would clear data about which the JSON says nothing, such as an unexported field.
 func (n *Namespace) SetJSON(ctx context.Context, key string, value json.RawMessage) error {
-	return n.setJSON(ctx, key, value, false)
+	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{Strict: true})
 }
 
-// SetJSONStrict is like SetJSON, but refuses a value with fields that the variable's type does not
-// have. SetJSON ignores them, like encoding/json.
-func (n *Namespace) SetJSONStrict(ctx context.Context, key string, value json.RawMessage) error {
-	return n.setJSON(ctx, key, value, true)
+// SetJSONData is SetJSON for the content of a data file. Like encoding/json, it ignores the keys that have no place.
+func (n *Namespace) SetJSONData(ctx context.Context, key string, value json.RawMessage) error {
+	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{})
 }
 
 // changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
@@ -112,7 +115,7 @@ func (n *Namespace) changeID(request, key string, value json.RawMessage) string 
 // change. While farm keeps the task of the first call, a repetition has no effect, even if the variable has changed since.
 // The same request with another key or value is ErrConflict.
 func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
-	q := &api.SetKey{Id: n.changeID(request, key, value)}
+	q := &api.SetKey{Id: n.changeID(request, key, value), Strict: true}
 	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the task of an earlier release can have this ID, without a request
 	case errors.Is(err, ErrNotFound):
 		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
@@ -121,10 +124,6 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 		return err
 	}
 	return n.setValue(ctx, key, &sentValue{data: value}, q)
-}
-
-func (n *Namespace) setJSON(ctx context.Context, key string, value json.RawMessage, strict bool) error {
-	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{Strict: strict})
 }
 
 // setValue sets a variable. q has the options.
@@ -154,7 +153,7 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 // flight; see Client.RunAsync. Such calls can take effect in any order, so wait for done before you set the same variable
 // again. The value must fit into one request (MaxCall).
 func (n *Namespace) SetJSONAsync(ctx context.Context, key string, value json.RawMessage, done func(error)) error {
-	msg := &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: NewID(), Namespace: n.name, Key: key, Json: value}}}
+	msg := &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: NewID(), Namespace: n.name, Key: key, Json: value, Strict: true}}}
 	return n.async(ctx, msg, true, func(r *api.Reply, err error) {
 		if err == nil && !hasSucceeded(r) {
 			err = newInfo(r.GetTask()).Err()

@@ -22,10 +22,10 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 			return err
 		}
 		v = &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
-		v.JSON, err = value.Marshal(unit, int(a.GetRoot()), value.MarshalOptions{MaxBytes: maxBytes})
+		v.JSON, _, err = variableJSON(unit, int(a.GetRoot()), value.MarshalOptions{MaxBytes: maxBytes})
 		v.Shown = string(value.Display(unit, int(a.GetRoot()), v.JSON, cmp.Or(maxBytes, value.DefaultViewBytes)))
 		if err == nil {
-			v.Warning = jsonWarning(unit, a)
+			v.Warning = value.ForeignJSON(unit, int(a.GetRoot()), marshalOptions(a).Methods)
 		}
 		return valueError(err)
 	})

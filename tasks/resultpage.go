@@ -47,6 +47,8 @@ type InputResult struct {
 	FailedFiles string
 	// Joined is set for a task that has joined the job, see ResultOptions.Joined.
 	Joined bool
+
+	exact []byte // the result of a cell's function, if Value lacks something
 }
 
 // maxResultPageBytes is the size of the results at which a page ends early.

@@ -82,7 +82,7 @@ func (c *Client) outputTo(o ResultOptions, yield func(InputResult, error) bool) 
 func newInputResult(x *read.Result, files deliver.Files) InputResult {
 	r := InputResult{Position: x.Position, Task: x.Task, State: State(x.State), Input: x.Input, Value: x.Value, Error: newTaskError(x.Task, x.Error),
 		Stderr: x.Stderr, StderrCut: x.StderrCut, StderrEnd: x.StderrEnd, StderrInputs: x.StderrInputs,
-		Discarded: x.Discarded, Notice: x.Notice, FailedFiles: files.FailedFolder, Joined: x.Joined}
+		Discarded: x.Discarded, Notice: x.Notice, FailedFiles: files.FailedFolder, Joined: x.Joined, exact: x.Exact}
 	for _, conflict := range files.Conflicts {
 		r.Conflicts = append(r.Conflicts, FileConflict(conflict))
 	}

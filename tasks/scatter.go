@@ -15,7 +15,7 @@ import (
 )
 
 // ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new one gets the slice type
-// that fits all values, so cells see objects as maps.
+// that fits all values, so cells see objects as maps. The values count as the rows of a data file, see [Namespace.SetJSONData].
 func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
 	// One part could lead to another type than the whole list: [1] of [1, 2.5], or an empty part. So a
 	// new variable gets the type of an example.
@@ -115,7 +115,7 @@ func commonExample(values []json.RawMessage) string {
 
 // GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
 // the order of the view. It returns all elements or an error, such as ErrInvalid if a variable is
-// not a slice or array. It logs a Variable.Warning, such as one about a field that JSON omits, once with log/slog.
+// not a slice or array. The elements are like Variable.JSON, and it logs a Variable.Warning once with log/slog.
 func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
 	runs := make([][]json.RawMessage, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {

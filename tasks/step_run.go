@@ -229,7 +229,7 @@ func (i *Info) size() int {
 	if i == nil {
 		return 0
 	}
-	n := len(i.Value) + len(i.encoded) + len(i.Shown) + len(i.Stdout) + len(i.Stderr)
+	n := len(i.Value) + len(i.encoded) + len(i.exact) + len(i.Shown) + len(i.Stdout) + len(i.Stderr)
 	for _, r := range i.Results {
 		n += len(r)
 	}

@@ -1,12 +1,12 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"farm/api"
@@ -25,15 +25,15 @@ const (
 
 // Variable is the value of a variable.
 type Variable struct {
-	JSON    json.RawMessage // the whole value, as encoding/json writes it
+	JSON    json.RawMessage // the whole value, as encoding/json writes it, but also with the unexported fields of your types
 	Type    string          // Go type of the variable
 	Version uint64          // version of the namespace that last changed it
 	Age     time.Duration   // for Stale reads: time since the node last heard from a leader
 	Index   uint64          // for View.Pull: the log index of all its values; 0 if the node does not report it
-	// Shown is the value for people, if JSON hides a part of it, such as private fields or the elements
-	// of a matrix. It is JSON, unless it was cut after 64 KiB. Its form can change between releases.
+	// Shown is the value for people, if JSON hides a part of it, such as the fields of a library's
+	// type. It is JSON, unless it was cut after 64 KiB. Its form can change between releases.
 	Shown string
-	// Warning says how JSON differs from the value: it lacks a field that has data, or it is not what the JSON methods of
+	// Warning says how JSON differs from the value: it lacks data, such as the state of a random generator, or it is not what the JSON methods of
 	// a program's type would write. Otherwise it is empty. The text is for people.
 	Warning string
 }
@@ -42,8 +42,8 @@ type Variable struct {
 // in the namespace computes the JSON.
 //
 // Errors include ErrNotFound, ErrLimit if the JSON has more than MaxJSON bytes, and ErrInvalid if
-// the value contains itself and so has no JSON. In the last case, the returned Variable has only
-// its type.
+// the value contains itself, or if JSON would have only {} for its data. After ErrInvalid, the returned
+// Variable has no JSON.
 func (n *Namespace) Variable(ctx context.Context, key string) (*Variable, error) {
 	v, err := n.variable(ctx, key)
 	if err != nil {
@@ -126,21 +126,36 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 	if err != nil {
 		return nil, err
 	}
-	v.JSON, err = value.Marshal(unit, int(a.GetRoot()), marshalOptions(a))
+	root := int(a.GetRoot())
+	j, opt, err := variableJSON(unit, root, marshalOptions(a))
 	if _, ok := errors.AsType[*value.MethodError](err); ok {
-		v.JSON, err = n.evaluate(ctx, key)
+		j, err = n.evaluate(ctx, key)
 	} else if err == nil {
-		v.Shown = string(value.Display(unit, int(a.GetRoot()), v.JSON, value.DefaultViewBytes))
-		v.Warning = jsonWarning(unit, a)
+		v.Shown = string(value.Display(unit, root, j, value.DefaultViewBytes))
+		v.Warning = value.ForeignJSON(unit, root, opt.Methods)
+	}
+	if err != nil {
+		return v, valueError(err)
+	}
+	lacking, err := value.CheckShown(unit, root, j, opt)
+	if err == nil {
+		v.JSON, v.Warning = j, cmp.Or(lacking, v.Warning)
 	}
 	return v, valueError(err)
 }
 
-// jsonWarning returns Variable.Warning for the JSON that the client writes itself.
-func jsonWarning(unit []byte, a *api.Variable) string {
-	root, methods := int(a.GetRoot()), marshalOptions(a).Methods
-	warnings := []string{value.ForeignJSON(unit, root, methods), value.HiddenData(unit, root, methods)}
-	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; ")
+// variableJSON returns the JSON of a variable, and the options that have written it. It leaves out the unexported
+// fields if they close a cycle, need a method or exceed the limit.
+func variableJSON(unit []byte, root int, plain value.MarshalOptions) (json.RawMessage, value.MarshalOptions, error) {
+	if value.MayHaveGaps(unit) {
+		whole := plain
+		whole.Unexported, whole.Gaps = true, value.Gaps{}
+		if j, err := value.Marshal(unit, root, whole); err == nil {
+			return j, whole, nil
+		}
+	}
+	j, err := value.Marshal(unit, root, plain)
+	return j, plain, err
 }
 
 func marshalOptions(a *api.Variable) value.MarshalOptions {

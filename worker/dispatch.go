@@ -282,6 +282,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.source, req.call, req.inputs = a.JobSpec.GetSource(), a.JobSpec.GetFoldCall(), a.Assign.Results
 		req.encoded, req.inputType = a.Assign.Encoded, a.Assign.ResultType
 		req.engine, req.defaultEngine = a.JobSpec.GetEngine(), a.JobSpec.GetDefaultEngine()
+		req.fit = a.JobSpec.GetFoldMatchesKeys()
 		// In a job without a function, only the fold decodes JSON.
 		req.strict = a.JobSpec.GetStrict() && !kinds.Of(a.JobSpec.GetKind(), a.JobSpec.GetHandler()).Has(kinds.Code)
 	case wk.IsMessage:

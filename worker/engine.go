@@ -223,9 +223,16 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	for _, r := range res.Results {
 		if r.Error == "" {
 			resp.results.Add(r.JSON, r.Encoded, r.Missing)
+			resp.results.AddExact(r.Exact)
 		} else {
 			resp.results.AddError(r.Error)
 		}
+	}
+	if res.Exact != nil && len(res.Results) == 0 {
+		resp.results.Exact = [][]byte{res.Exact}
+	}
+	if resp.results.Size() > outcome.MaxLargeResults { // the JSON alone may fit
+		resp.results.Exact = nil
 	}
 	if req.job != "" && req.namespace == "" {
 		resp.results.FailMissing()
@@ -240,6 +247,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 			resp.value, resp.valueMissing = nil, resp.results.Missing[len(resp.results.Missing)-1].Message
 		}
 		resp.results.JSON, resp.results.Missing = nil, nil
+		resp.results.Exact = resp.results.Exact[min(last, len(resp.results.Exact)):]
 	}
 	for i := range res.Submissions {
 		x := &res.Submissions[i]

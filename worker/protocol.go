@@ -294,6 +294,7 @@ func (resp *response) append(b []byte) []byte {
 	for _, w := range resp.whole {
 		b = w.Append(b)
 	}
+	b = frame.AppendBlobs(b, resp.results.Exact)
 	b = wire.AppendBool(wire.AppendInt(b, resp.held), resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.Kind)
@@ -344,6 +345,7 @@ func readResponse(body []byte) (*response, error) {
 	for range min(r.Count(), changes.MaxWholes) {
 		resp.whole = append(resp.whole, changes.ReadWhole(r))
 	}
+	resp.results.Exact = frame.ReadBlobs(r)
 	resp.held = subprocess.ReadBytes(r)
 	if r.Bool() {
 		resp.failure = &outcome.Failure{Kind: r.String(), Message: r.String(), Stack: frame.ReadStrings(r), Permanent: r.Bool()}

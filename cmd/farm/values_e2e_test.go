@@ -60,7 +60,8 @@ days := []Day{{2024, 2}}`).check(t, 0, "", "")
 	run("", "exec", "d", "days[0].m").check(t, 0, "11\n", "")
 
 	run("", "exec", "s", "type P struct { Name string `json:\"name\"`; N int }\np := P{}").check(t, 0, "", "")
-	run("", "set", "s", "p", `{"NAME":"x","n":3,"more":[1]}`).check(t, 0, "", "")
+	run("", "set", "s", "p", `{"NAME":"x","n":2}`).check(t, 0, "", "")
+	run(`{"NAME":"x","n":3,"more":[1]}`, "set", "--in", "-", "s", "p").check(t, 0, "", "")
 	run("", "get", "s", "p").check(t, 0, "{\"name\":\"x\",\"N\":3}\n", "")
 	for _, value := range []string{`{"name":"y"}`, `{"name":"y","N":null}`} {
 		if r := run("", "set", "s", "p", value); r.code != 0 || !strings.Contains(r.err, `"N"`) {
@@ -74,7 +75,7 @@ days := []Day{{2024, 2}}`).check(t, 0, "", "")
 	}
 	run("", "set", "s", "words", "null").check(t, 0, "", "")
 	run("", "get", "s", "words").check(t, 0, "null\n", "")
-	if r := run("", "set", "--strict", "s", "p", `{"nam":"y"}`); r.code == 0 || !strings.Contains(r.err, `no field "nam"`) {
+	if r := run("", "set", "s", "p", `{"nam":"y"}`); r.code == 0 || !strings.Contains(r.err, `no field "nam"`) {
 		t.Errorf("a misspelt name: %+v", r)
 	}
 

@@ -347,6 +347,9 @@ func OutcomeSize(out *api.Outcome) int {
 	for _, r := range out.Encoded {
 		n += len(r) + 4
 	}
+	for _, r := range out.Exact {
+		n += len(r) + 4
+	}
 	for _, m := range out.Missing {
 		n += len(m.GetError().GetMessage()) + elementBytes
 	}

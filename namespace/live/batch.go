@@ -51,10 +51,12 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 	if n > 1 {
 		defer t.inst.eng.Watch(ctx)()
 	}
-	if t.run.Last {
-		t.warnOfUnreadResults(u)
-	}
-	if t.run.Fit {
+	switch {
+	case t.run.Fit && t.run.Last:
+		if err := t.matchResults(u); err != nil {
+			return nil, err
+		}
+	case t.run.Fit:
 		t.fitInputs(u)
 	}
 	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
@@ -107,7 +109,7 @@ func (b *batch) findVars() {
 		b.args = directjson.NewArguments(params)
 	}
 	if b.values == 1 && min(b.live.lim.Value, b.live.lim.Result) >= minDirectLimit {
-		b.writer = directjson.NewResults(b.outs[0].v.Type(), b.run.Fold)
+		b.writer = directjson.NewResults(b.outs[0].v.Type(), b.run.Fold || b.run.Last)
 	}
 }
 

@@ -1,42 +1,45 @@
 package live
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"go/types"
-	"sync"
+	"slices"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
-	"farm/internal/work/finding"
+	ns "farm/namespace"
 )
 
-// warnOfUnreadResults prints a warning if a fold can read nothing of any of its results. That is no error, because
-// the results can omit empty fields, and a fold can merely count them.
-func (t *tx) warnOfUnreadResults(u *unit) {
-	parameters := sync.OnceValue(func() *records.Type { return parametersOf(u) })
-	unread := ""
+// matchResults gives the results for a fold the keys of its parameters: num_reads becomes NumReads.
+func (t *tx) matchResults(u *unit) error {
+	keys := records.NewFoldKeys(parametersOf(u))
+	if keys == nil {
+		return nil
+	}
+	t.run.Inputs = slices.Clone(t.run.Inputs)
+	isOutput := t.run.InputType == argv.OutputType
 	for i, result := range t.run.Inputs {
-		if t.run.InputType == argv.OutputType {
+		if isOutput {
 			result, _ = argv.DecodeOutput(result) // the call reports an error
 		}
-		hasKeys := bytes.IndexByte(result, ':') >= 0
-		if !hasKeys {
+		arrivesExactly := t.encodedInput(i) != nil && len(u.In) == 1 && hasTypeOf(t.encodedInput(i), u.In[0])
+		if arrivesExactly || !plainjson.Valid(result) {
 			continue
 		}
-		arrivesExactly := t.encodedInput(i) != nil && len(u.In) == 1 && hasTypeOf(t.encodedInput(i), u.In[0])
-		if arrivesExactly || !json.Valid(result) {
-			return
-		}
-		unread = parameters().Unread(result)
-		if unread == "" {
-			return
+		matched, err := keys.Match(result)
+		switch {
+		case err != nil:
+			return &ns.CallError{Func: t.run.Call, Input: i, Err: fmt.Errorf("%w: %w", ns.ErrBadValue, err)}
+		case matched == nil:
+		case isOutput:
+			t.run.Inputs[i] = argv.EncodeOutput(matched)
+		default:
+			t.run.Inputs[i] = json.RawMessage(matched)
 		}
 	}
-	if unread != "" {
-		fmt.Fprintln(t.live.opt.Stderr, finding.FoldWarning+unread)
-	}
+	return nil
 }
 
 func parametersOf(u *unit) *records.Type {

@@ -21,6 +21,8 @@ type result struct {
 	methods bool   // methods of the value have written json
 	exact   bool   // json contains the whole value
 	noJSON  string // the reason why json is empty
+
+	reflected []byte // instead of encoded: the value as a message would carry it
 }
 
 // display returns the form of a result for people, or nil if its JSON shows everything.
@@ -47,6 +49,9 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 			}
 			return err
 		}
+		if len(u.Out) == 1 {
+			res.Exact = t.exactForm(&r)
+		}
 		if r.noJSON != "" {
 			res.Missing = r.noJSON
 			if r.encoded != nil {
@@ -54,7 +59,9 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 			}
 			return err
 		}
-		t.warnOfForeignJSON(&r)
+		if warning := t.foreignJSON(&r); warning != "" {
+			fmt.Fprintln(t.live.opt.Stderr, "warning:", warning)
+		}
 		display := r.display()
 		if len(u.Out) == 1 {
 			res.Value, res.JSON, res.Display = r.encoded, r.json, string(display)
@@ -73,15 +80,25 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	return nil
 }
 
-// warnOfForeignJSON warns if a result has a type whose JSON methods exist only in its program.
-func (t *tx) warnOfForeignJSON(r *result) {
+// foreignJSON returns a warning if a result has a type whose JSON methods exist only in its program, and otherwise "".
+func (t *tx) foreignJSON(r *result) string {
 	if r.encoded == nil || r.methods {
-		return
+		return ""
 	}
 	isMarked := func(name, method string) bool { return method == value.InGoForm && t.env.Find(name+method) != nil }
-	if warning := value.ForeignJSON(r.encoded, 0, isMarked); warning != "" {
-		fmt.Fprintln(t.live.opt.Stderr, "warning:", warning)
+	return value.ForeignJSON(r.encoded, 0, isMarked)
+}
+
+// exactForm returns the unit of a result for a client in Go, or nil if the JSON gives that client the same value.
+func (t *tx) exactForm(r *result) []byte {
+	unit := r.encoded
+	if unit == nil {
+		unit = r.reflected
 	}
+	if len(unit) > t.live.lim.Result || (r.exact && t.foreignJSON(r) == "") {
+		return nil
+	}
+	return unit
 }
 
 // jsonArray joins JSON values to an array.
@@ -113,7 +130,7 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		if err != nil {
 			return result{noJSON: err.Error()}, ctx.Err()
 		}
-		return result{json: j}, nil
+		return result{json: j, reflected: encodeReflected(at)}, nil
 	}
 	units, err := t.codec(t.env, t.live.lim.Value).Encode([]value.Root{{Name: "result", Type: v.Type, Value: at}})
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
@@ -123,7 +140,7 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		// The JSON may not need the part that cannot be stored, such as a private channel. A fold
 		// needs the whole value.
 		if j, err := t.marshalWithMethods(ctx, at); err == nil {
-			return result{json: j}, nil
+			return result{json: j, reflected: encodeReflected(at)}, nil
 		}
 	}
 	if err != nil {
@@ -150,6 +167,16 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		r.json, r.noJSON = nil, err.Error()
 	}
 	return r, nil
+}
+
+// encodeReflected encodes a value without its unexported channels and the like. It returns nil if that fails, or would
+// call a method of the cell.
+func encodeReflected(v reflect.Value) []byte {
+	unit, err := value.FromGo(v.Interface())
+	if err != nil && !value.ReadsJSON(v.Interface()) {
+		unit, _ = value.Loose.Encode(v)
+	}
+	return unit
 }
 
 // resultMethod reports whether a declared type has a method on which the JSON of a result depends.

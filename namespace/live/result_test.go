@@ -150,3 +150,15 @@ func same(rows []Row) []Row { return rows }`)
 		}
 	}
 }
+
+// A stored job has no Fit, and keeps the total that it would have had in its release.
+func TestOnlyNewFoldsMatchKeys(t *testing.T) {
+	const source = "var n int\nfunc Add(r struct{ NumReads int }) int { n += r.NumReads; return n }"
+	for fits, want := range map[bool]string{true: "7", false: "0"} {
+		fold := ns.Run{Source: source, Call: "Add", Inputs: []json.RawMessage{[]byte(`{"num_reads":7}`)}, Last: true, Fit: fits}
+		r, err := newOn(t, ns.EngineVM, LoadOptions{}).Run(t.Context(), fold)
+		if err != nil || string(r.Results[0].JSON) != want {
+			t.Errorf("with Fit %v: %v, %v, want %s", fits, r.Results, err, want)
+		}
+	}
+}

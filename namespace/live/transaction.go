@@ -549,11 +549,16 @@ func (t *tx) callResults(ctx context.Context, outs []cell.Var) (ns.CallResult, e
 		if err != nil {
 			return ns.CallResult{}, err
 		}
-		if !t.run.Fold || r.exact || len(outs) > 1 {
-			r.encoded = nil
+		out := ns.CallResult{JSON: r.json, Missing: r.noJSON}
+		switch {
+		case len(outs) > 1:
+		case !t.run.Fold:
+			out.Exact = t.exactForm(&r)
+		case !r.exact:
+			out.Encoded = r.encoded
 		}
 		if len(outs) == 1 || r.noJSON != "" {
-			return ns.CallResult{JSON: r.json, Encoded: r.encoded, Missing: r.noJSON}, nil
+			return out, nil
 		}
 		list = append(list, r.json)
 	}

@@ -9,6 +9,8 @@ import (
 )
 
 type (
+	// CellResult has the forms in which the result of a cell reaches a client.
+	CellResult = gotypes.CellResult
 	// Receiver is a struct of a compiled program whose fields are variables of a namespace.
 	Receiver = gotypes.Receiver
 	// Replacement is a value from JSON that is about to replace a stored value of the same type.
@@ -117,10 +119,13 @@ func ForeignJSON(unit []byte, index int, methods func(name, method string) bool)
 	return gotypes.ForeignJSON(unit, index, methods)
 }
 
-// HiddenData returns a warning if the JSON of a root lacks a field that is not zero, or "".
-func HiddenData(unit []byte, index int, methods func(name, method string) bool) string {
-	return gotypes.HiddenData(unit, index, methods)
+// CheckShown returns a warning if the JSON of a root lacks data, and a *MismatchError if it has only {} for that data.
+func CheckShown(unit []byte, index int, j []byte, opt MarshalOptions) (warning string, err error) {
+	return gotypes.CheckShown(unit, index, j, opt)
 }
+
+// MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the unit.
+func MayHaveGaps(unit []byte) bool { return gotypes.MayHaveGaps(unit) }
 
 // NewReceiver returns a zero struct of the given type, or an *UnserializableError for a field that no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim CodecLimits) (*Receiver, error) {

@@ -13,6 +13,8 @@ import (
 type (
 	// MarshalOptions are the options of Marshal.
 	MarshalOptions = valuejson.MarshalOptions
+	// Gaps records the parts of types about which a JSON text says nothing.
+	Gaps = valuejson.Gaps
 	// ViewLimits restricts the result of View.
 	ViewLimits = valuejson.ViewLimits
 	// ExportOptions are the options of Export.

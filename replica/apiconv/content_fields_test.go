@@ -34,10 +34,11 @@ var notCompared = map[string]string{
 	"Work.file_attributes": "it depends on the workers at the time of the request",
 	"Work.folders":         "the job itself creates such folders",
 
-	"JobSpec.default_engine":  "as in Work; a map states it as its engine too, which gives the warning",
-	"JobSpec.parameters":      "they follow from the program",
-	"JobSpec.file_attributes": "a client takes it from the existing job",
-	"JobSpec.attached":        "the state has it apart from the body, see otherAttachments",
+	"JobSpec.default_engine":    "as in Work; a map states it as its engine too, which gives the warning",
+	"JobSpec.parameters":        "they follow from the program",
+	"JobSpec.file_attributes":   "a client takes it from the existing job",
+	"JobSpec.fold_matches_keys": "the leader sets it, and a job of release 0.11 continues without it",
+	"JobSpec.attached":          "the state has it apart from the body, see otherAttachments",
 }
 
 // A new field of Work or JobSpec must make a repeated ID a conflict or a warning, or have a reason not to.

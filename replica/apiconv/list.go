@@ -139,7 +139,7 @@ func ListedTask(t *scheduler.TaskRecord, brief bool) (v *api.Task, size int) {
 	v = Task(t)
 	if brief {
 		v.Value, v.ValueShown, v.Results, v.Stdout, v.Stderr = nil, nil, nil, nil, nil
-		v.StdoutEnd, v.StderrEnd = nil, nil
+		v.StdoutEnd, v.StderrEnd, v.Exact = nil, nil, nil
 	}
 	return v, proto.Size(v)
 }

@@ -238,9 +238,10 @@ func openJob(q *api.OpenJob) *Operation {
 		}
 		spec := q.Spec
 		c.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
-		if spec.Attached != nil { // the state has the manifests only once
+		if spec.Attached != nil || c.Fold != "" {
 			spec = proto.CloneOf(spec)
-			spec.Attached = nil
+			spec.Attached = nil // the state has the manifests only once
+			spec.FoldMatchesKeys = c.Fold != ""
 		}
 		if c.Body, err = proto.Marshal(spec); err != nil {
 			return nil, fmt.Errorf("cannot encode the job: %w", err)

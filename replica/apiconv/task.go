@@ -43,6 +43,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 		if t.Namespace != "" && t.Job == "" && len(o.Encoded) == 1 {
 			v.Encoded = o.Encoded[0]
 		}
+		v.Exact = api.ExactResults(&o, t.Job)
 		v.LargeResult = transfer.EncodeManifest(t.LargeResult)
 	}
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut

@@ -53,7 +53,11 @@ func (t *trial) run(way, engine string) (pairs int, err error) {
 		if strings.Contains(way, "Tx") {
 			padding = min(padding, tasks.MaxTxBytes-16<<10)
 		}
-		if err := t.put(way, space, engine, i == 1, padding); err != nil {
+		err := t.put(way, space, engine, i == 1, padding)
+		if isUndeclared := !strings.HasPrefix(way, "Var"); isUndeclared && strings.Contains(fmt.Sprint(err), "which each reader") {
+			continue // only a declaration stores unexported data
+		}
+		if err != nil {
 			return pairs, err
 		}
 		want := t.show(t.make(i == 1, padding))

@@ -23,18 +23,12 @@ type Report struct {
 	Signature *types.Signature // of the function for the inputs; nil if it is not known
 	Warnings  []*api.Finding   // with the findings that refuse only a new job
 	Refusal   *api.Finding     // nil if the job can start
-
-	partial bool // the refusal is a jsonfit.PartialError
 }
 
-// Findings returns the report as the answer of a node. A fold that gets only a part of each result refuses only a new job
-// there, because the last release has started such jobs for the library and HTTP.
+// Findings returns the report as the answer of a node.
 func (r Report) Findings() *api.Findings {
 	answer := &api.Findings{Findings: slices.Clone(r.Warnings)}
-	switch {
-	case r.partial:
-		answer.Findings = append(answer.Findings, finding.RefusalOfNew(finding.FoldTypes, r.Refusal.Function, "%s", r.Refusal.Message))
-	case r.Refusal != nil:
+	if r.Refusal != nil {
 		answer.Findings = append(answer.Findings, r.Refusal)
 	}
 	if r.Signature != nil {
@@ -67,7 +61,6 @@ func Check(q *api.CheckCode) Report {
 	case call != nil && fold != nil:
 		warning, err := jsonfit.CheckFold(jsonfit.Function{Name: q.Call, Signature: call}, jsonfit.Function{Name: q.FoldCall, Signature: fold})
 		r.Warnings, r.Refusal = OfFold(q.FoldCall, warning, err)
-		r.partial = errors.As(err, new(*jsonfit.PartialError))
 	}
 	if call != nil {
 		r.Warnings = slices.Concat(r.Warnings, OfResults(q.Call, call, q.FoldCall != ""), ofVariables(q))

@@ -124,14 +124,9 @@ func (t *Type) field(column string) *Field {
 	return nil
 }
 
-// nameSeparators removes the signs between the words of a name.
-var nameSeparators = strings.NewReplacer("_", "", "-", "", ".", "", "(", "", ")", "", " ", "", "\u00a0", "", "\t", "", "\r", "", "\n", "")
-
-// hasSameWords reports whether a column and a field differ only in case and in the signs between
-// their words, as duration_min and DurationMin do.
+// hasSameWords is jsonfields.HaveSameWords for a field and a column.
 func hasSameWords(f *Field, column string) bool {
-	words := nameSeparators.Replace(column)
-	return words != "" && strings.EqualFold(nameSeparators.Replace(cmp.Or(f.Tag, f.Name)), words)
+	return jsonfields.HaveSameWords(cmp.Or(f.Tag, f.Name), column)
 }
 
 // assign returns the field for each column, or nil. Each field gets the column that fits it best. A field

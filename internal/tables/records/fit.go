@@ -134,6 +134,7 @@ type fitter struct {
 	conv  converter
 
 	strict, namesMisfit bool   // as in ReaderOptions
+	setsPrivate         bool   // likewise
 	hasPositions        bool   // Record.Line is the position of an input, from 0
 	skipsUnfitKeys      bool   // a key that has only the words of a field stays unread if its value does not fit
 	skipNote            string // if the current key is such a key: the format of its note
@@ -161,7 +162,7 @@ type fitter struct {
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
 		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, conv: newConverter(o),
-		strict: o.Strict, namesMisfit: o.NamesMisfit,
+		strict: o.Strict, namesMisfit: o.NamesMisfit, setsPrivate: o.SetsPrivate,
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
 		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, lacked: map[*Field]bool{},
 	}
@@ -252,7 +253,7 @@ func (f *fitter) convert(record []byte, t *Type) []byte {
 
 // noteKeys reports a record of which no key fits, and a first record in which a key misses its field.
 func (f *fitter) noteKeys(rec Record, typ *Type) {
-	if object, t := typ.unfit(rec.JSON); object != nil {
+	if object, t := typ.unfit(rec.JSON); object != nil && !f.hasPrivateKey(object, t) {
 		f.unfits++
 		if f.unfits == 1 {
 			keys, list := keysOf(object)
@@ -275,13 +276,27 @@ func (f *fitter) noteFirstKeys(value []byte, t *Type) {
 			f.noteFirstKeys(first, t.Elem)
 		}
 	}
-	if t.Kind != Struct || t.Tuple || value[0] != '{' {
+	if t.Kind != Struct || t.Tuple || value[0] != '{' || f.hasPrivateKey(value, t) {
 		return
 	}
 	keys, _ := keysOf(value)
 	if advice := t.keyAdvice(keys); advice != "" {
 		f.r.note("%s has a key that fits no field of %s%s", f.subject(), t.Name, advice)
 	}
+}
+
+// fillsPrivate reports whether a key fills an unexported field of a struct.
+func (f *fitter) fillsPrivate(t *Type, key string) bool {
+	return f.setsPrivate && slices.ContainsFunc(t.Private, func(name string) bool { return strings.EqualFold(name, key) })
+}
+
+// hasPrivateKey is fillsPrivate for any key of an object.
+func (f *fitter) hasPrivateKey(object []byte, t *Type) bool {
+	if !f.setsPrivate || len(t.Private) == 0 {
+		return false
+	}
+	keys, _ := keysOf(object)
+	return slices.ContainsFunc(keys, func(key string) bool { return f.fillsPrivate(t, key) })
 }
 
 // keysOf returns the first keys of an object, and the first key whose value is a list.

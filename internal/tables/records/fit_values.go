@@ -86,7 +86,7 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 			if name := keyText(key); !fields[i].accepts(name) {
 				next.similar = fields[i]
 			}
-		case f.strict && t.field(keyText(key)) == nil:
+		case f.strict && t.field(keyText(key)) == nil && !f.fillsPrivate(t, keyText(key)):
 			f.noteFailure("has the key %s%s, for which %s has no field", key, t)
 		default:
 			f.hasUnreadKey = true
@@ -104,6 +104,11 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 	if !changed {
 		return nil
 	}
+	return joinMembers(value, keys, values)
+}
+
+// joinMembers returns a list or object with the brackets of value. The keys of a list are nil.
+func joinMembers(value []byte, keys, values [][]byte) []byte {
 	out := []byte{value[0]}
 	for i, key := range keys {
 		if i > 0 {

@@ -3,10 +3,8 @@ package records
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"math"
-	"strings"
 
 	"farm/internal/base/text/plainjson"
 )
@@ -78,15 +76,4 @@ func (s *inputScanner) next() (Record, error) {
 	input, err := s.read()
 	s.count++
 	return Record{JSON: trimBlank(input), Line: s.count - 1}, err
-}
-
-// Unread describes an object in a valid JSON value of which no key fits its struct. It returns "" if there is none. Like the
-// note about inputs, it looks at the value itself, and through lists and arguments.
-func (t *Type) Unread(value []byte) string {
-	object, of := t.unfit(trimBlank(value))
-	if object == nil || len(of.Fields)+len(of.Private) == 0 {
-		return ""
-	}
-	keys, _ := keysOf(object)
-	return fmt.Sprintf("none of the keys %s fits a field of %s%s", quote(strings.Join(keys, ", ")), of.Name, of.keyAdvice(keys))
 }

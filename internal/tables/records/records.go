@@ -66,6 +66,7 @@ type ReaderOptions struct {
 	JSONType    *Type     // the type of a record of a JSON file, if it is not Type
 	Command     Command   // nil unless the records become the arguments of a command
 	KeepSpaces  bool      // the texts of a workbook or Parquet file keep the spaces around them
+	SetsPrivate bool      // the records are for a variable, in which the keys of JSON can fill unexported fields
 	GoValues    bool      // the records become Go values even without a Type, so a number in them becomes a float64
 	Arrays      Arrays
 	MaxRecord   int                   // maximum size of a record and of its JSON, in bytes

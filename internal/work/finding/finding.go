@@ -69,20 +69,6 @@ func NotChecked(why string) *api.Findings {
 	return &api.Findings{Findings: []*api.Finding{Warning(Unchecked, "", "farm has not checked the code of the job, because %s", why)}}
 }
 
-// FoldWarning begins the line that a task of a fold prints to its standard error if it can read nothing of its results.
-// Only the task can tell that for handlers and commands, whose results have no known type.
-const FoldWarning = "warning: the fold can read nothing of its latest results: "
-
-// OfFoldTask returns that line from the standard error of such a task, or "". It precedes all that the calls print.
-func OfFoldTask(stderr string) string {
-	for line := range strings.Lines(stderr) {
-		if strings.HasPrefix(line, FoldWarning) {
-			return strings.TrimSpace(line)
-		}
-	}
-	return ""
-}
-
 type checkedKey struct{}
 
 // AfterCheck returns a context for a caller that has checked the code of its maps with package jobcode, and has fitted

@@ -79,5 +79,5 @@ func (n *Service) inlineResult(t *api.Task) {
 		t.ValueMissing = err.Error()
 		return
 	}
-	t.Value, t.Results, t.Missing = o.Value, o.Results, o.Missing
+	t.Value, t.Results, t.Missing, t.Exact = o.Value, o.Results, o.Missing, api.ExactResults(&o, t.Job)
 }

@@ -84,13 +84,18 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	return x.planWith(&now, text.Value)
 }
 
-// comparesJSON reports whether a set needs all of the old value, because JSON can only repeat the values of marked types.
+// comparesJSON reports whether a set needs all of the old value. JSON can only repeat the values of marked types, and must
+// not clear the data that it lacks.
 func (x *change) comparesJSON(list values.ItemList) bool {
-	isMark := func(it scheduler.Item) bool {
-		_, is := values.GoFormMark(it.Key)
-		return is
+	needsWhole := func(it scheduler.Item) bool {
+		if it.Manifest == nil || !namespace.IsVariable(it.Key) {
+			_, isMark := values.GoFormMark(it.Key)
+			return isMark
+		}
+		beginning, err := x.n.values.LoadReplaced(it) // loadReplaced reports the error
+		return err == nil && namespace.MayHaveGaps(beginning)
 	}
-	return !x.q.Unit && list.ChunkedBytes() <= MaxSetBytes && slices.ContainsFunc(list, isMark)
+	return !x.q.Unit && list.ChunkedBytes() <= MaxSetBytes && slices.ContainsFunc(list, needsWhole)
 }
 
 // loadReplaced loads an item for a set. Of a lost variable it returns only the beginning, so that a set can replace it.

@@ -202,7 +202,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 // warn gets the notice about ignored fields.
 func GivenBy(q *api.SetKey, content []byte, warn func(string)) namespace.Given {
 	x := namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: value.Mode(q.Mode), Example: q.Example}
-	if q.Lenient {
+	if q.Lenient { // from a client of release 0.11
 		x.Warn = warn
 	}
 	return x

@@ -72,13 +72,16 @@ func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	complete := &api.Outcome{Stdout: o.Stdout, Stderr: o.Stderr, StdoutCut: o.StdoutCut, StderrCut: o.StderrCut}
 	shortened := shorten(&o.Stdout, &o.StdoutCut, limit)
 	shortened = shorten(&o.Stderr, &o.StderrCut, limit) || shortened
+	if !l.Chunks && storedSize(o) > MaxBytes {
+		o.Exact = nil
+	}
 	switch large := storedSize(o) > MaxBytes; {
-	case large && len(o.Value)+len(o.Results)+len(o.Encoded) > 0 && l.Chunks:
-		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, ResultType: o.ResultType, Missing: o.Missing}
+	case large && len(o.Value)+len(o.Results)+len(o.Encoded)+len(o.Exact) > 0 && l.Chunks:
+		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, Exact: o.Exact, ResultType: o.ResultType, Missing: o.Missing}
 		if r.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
 			return nil, err
 		}
-		o.Value, o.Results, o.Encoded, o.ResultType, o.Missing = nil, nil, nil, "", nil
+		o.Value, o.Results, o.Encoded, o.Exact, o.ResultType, o.Missing = nil, nil, nil, nil, "", nil
 	case large && len(o.Value) > 0:
 		o.ValueMissing = fmt.Sprintf("it has %d bytes of JSON, too many to store with a task; farm get prints a variable of any size", len(o.Value))
 		o.Value, o.ValueShown = nil, clip(o.Value, maxShownBytes)
@@ -97,7 +100,8 @@ func fitShown(o *api.Outcome, outputLimit int) {
 	if len(o.ValueShown) > maxShownBytes {
 		o.ValueShown = append(clip(o.ValueShown, maxShownBytes-len("…")), "…"...)
 	}
-	if storedSize(o)-max(len(o.Stdout)-outputLimit, 0)-max(len(o.Stderr)-outputLimit, 0) > MaxBytes {
+	needsChunksAnyway := len(o.Exact) > 0 && len(o.Exact[0]) > maxShownBytes
+	if !needsChunksAnyway && storedSize(o)-max(len(o.Stdout)-outputLimit, 0)-max(len(o.Stderr)-outputLimit, 0) > MaxBytes {
 		o.ValueShown = nil
 	}
 }

@@ -27,6 +27,7 @@ type Results struct {
 	Failed  []InputError // errors of single inputs
 	Missing []InputError // reasons why results are null: JSON cannot represent them
 	Encoded [][]byte     // results for a fold in farm's own encoding, if JSON cannot represent all of them
+	Exact   [][]byte     // the same for clients in Go, or the value of a cell
 	Type    string       // type of the results for a fold
 }
 
@@ -42,6 +43,14 @@ func (r *Results) Add(j, encoded []byte, missing string) {
 		j = json.RawMessage("null")
 	}
 	r.JSON = append(r.JSON, j)
+}
+
+// AddExact gives the last result its form for clients in Go, which can be nil.
+func (r *Results) AddExact(exact []byte) {
+	if exact != nil {
+		r.Exact = append(r.Exact, make([][]byte, len(r.JSON)-len(r.Exact))...)
+		r.Exact[len(r.JSON)-1] = exact
+	}
 }
 
 // AddError adds the error of the next input.
@@ -72,6 +81,9 @@ func (r *Results) Size() (n int) {
 	for i := range r.Encoded {
 		n += len(r.Encoded[i])
 	}
+	for i := range r.Exact {
+		n += len(r.Exact[i])
+	}
 	return n
 }
 
@@ -90,7 +102,7 @@ func TooManyResults(bytes, limit int) *Failure {
 
 // addTo adds the results and the errors of single inputs to an outcome.
 func (r *Results) addTo(o *api.Outcome) {
-	o.Results, o.Encoded, o.ResultType = r.JSON, r.Encoded, r.Type
+	o.Results, o.Encoded, o.Exact, o.ResultType = r.JSON, r.Encoded, r.Exact, r.Type
 	if len(r.Failed)+len(r.Missing) == 0 {
 		return
 	}
@@ -130,7 +142,7 @@ func (l Limits) FillPartial(o *api.Outcome, r *Results) {
 		n += proto.Size(x.Error)
 	}
 	if n+leaderstream.OutcomeSize(o) > MaxBytes && (n > maxFailed || !l.Chunks) {
-		o.Results, o.Failed, o.Missing, o.Encoded, o.ResultType = nil, nil, nil, nil, ""
+		o.Results, o.Failed, o.Missing, o.Encoded, o.Exact, o.ResultType = nil, nil, nil, nil, nil, ""
 	}
 }
 

@@ -19,7 +19,6 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
 	"farm/internal/taskopts"
-	"farm/internal/work/finding"
 	"farm/tasks"
 )
 
@@ -313,9 +312,6 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	fold, err := conn.Map(tasks.Map{ID: j.ID}, nil).Fold(ctx)
 	if err != nil {
 		return err
-	}
-	if warning := finding.OfFoldTask(fold.Stderr); warning != "" {
-		a.io.Message("%s", warning)
 	}
 	return a.showFold(fold, false)
 }

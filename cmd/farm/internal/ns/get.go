@@ -17,10 +17,10 @@ import (
 func (a *actions) getCommand() *cli.Command {
 	return &cli.Command{
 		Name: "get", Usage: "print a variable of a namespace as JSON", UsageText: "farm get [flags] NS KEY",
-		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is complete, and equals the output of Go's " +
-			"encoding/json. NaN, infinities and complex numbers are strings. A terminal shows only the beginning of a long " +
-			"value. It also shows what JSON omits: fields in lower case, and the rows of matrices. " +
-			"A warning names a field that JSON omits, or a type whose own JSON methods only its program can run.",
+		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is that of Go's encoding/json, " +
+			"but also has the fields in lower case and the rows of matrices. NaN, infinities and complex numbers are strings. " +
+			"A terminal shows only the beginning of a long value. " +
+			"A warning names data that has no JSON, or a type whose own JSON methods only its program can run.",
 		Flags: cmdline.ClientFlags(
 			&cli.BoolFlag{Name: "type", Usage: "print the Go type instead"},
 			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"}),
@@ -66,12 +66,16 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 	var warned sync.Once
 	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		v, err := values[ns], errs[ns]
-		if err != nil && (v == nil || !o.showType) {
-			return nil, missingNamespace(ctx, conn.Namespace(ns), err)
-		}
-		text := a.io.ValueText(v.JSON, v.Shown)
-		if o.showType {
+		var text string
+		switch {
+		case v != nil && o.showType:
 			text = v.Type
+		case v != nil && v.Shown != "" && a.io.OutTerm && !o.json: // also if the value has no JSON
+			text = v.Shown
+		case err != nil:
+			return nil, missingNamespace(ctx, conn.Namespace(ns), err)
+		default:
+			text = string(v.JSON)
 		}
 		return func() error {
 			if v.Warning != "" && !o.showType {

@@ -24,11 +24,11 @@ import (
 func (a *actions) setCommand() *cli.Command {
 	return &cli.Command{
 		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON\nfarm set [flags] --in FILE NS KEY",
-		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the value as Go's " +
-			"encoding/json does. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
+		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the JSON that farm get prints. " +
+			"farm refuses a key that has no place, except in a file or in a list from standard input. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
-			&cli.BoolFlag{Name: "strict", Usage: "refuse fields that the type of the variable does not have"},
+			&cli.BoolFlag{Name: "strict", Usage: "also refuse the columns and keys of a file that the type of the variable does not have"},
 			setIDFlag(),
 			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),
 		Action: func(c *cli.Context) error {
@@ -50,7 +50,7 @@ func (a *actions) setCommand() *cli.Command {
 				return nil
 			case value.JSON != nil:
 				return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value)
+					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value, false)
 				})
 			}
 			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
@@ -61,7 +61,8 @@ func (a *actions) setCommand() *cli.Command {
 				if err := value.ReadFiles(c.Context); err != nil {
 					return err
 				}
-				return a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value)
+				isData := c.IsSet("in") || (args[2] == records.Stdin && datafile.ElementType(typ) != nil)
+				return a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value, isData)
 			})
 		},
 	}
@@ -105,13 +106,13 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 	return v, nil
 }
 
-// runSet sets a variable in all namespaces of a selection.
-func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value) error {
+// runSet sets a variable in all namespaces of a selection. isData permits keys that have no place in the variable.
+func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
 	sets := &rerun.Sets{ID: id, Variable: key}
 	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
 		set := n.WithID(id).SetJSON
-		if v.Strict {
-			set = n.WithID(id).SetJSONStrict
+		if isData && !v.Strict {
+			set = n.WithID(id).SetJSONData
 		}
 		if err := set(ctx, key, v.JSON); !sets.Refuses(n.Name()) {
 			return err

@@ -5,6 +5,7 @@ package jsonfit
 import (
 	"go/types"
 	"reflect"
+	"slices"
 
 	"farm/internal/base/text/jsonfields"
 )
@@ -14,13 +15,17 @@ type field struct {
 	*types.Var
 	name   string // in JSON
 	quoted bool   // the tag option "string" applies
+
+	isOptional bool // it can do without a key: it is a pointer, lies behind one, or has the tag option omitempty or omitzero
 }
 
 // fieldsOf returns the fields that the JSON of a struct has, those that their names or tags hide, and those that
 // hide each other because they have the same name.
 func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
 	for _, x := range jsonfields.OfChecked(s) {
-		f := field{Var: jsonfields.Vars(s, x.Path)[len(x.Path)-1], name: x.Key, quoted: x.Quoted}
+		way := jsonfields.Vars(s, x.Path)
+		f := field{Var: way[len(way)-1], name: x.Key, quoted: x.Quoted}
+		f.isOptional = x.OmitEmpty || x.OmitZero || slices.ContainsFunc(way, isPointer)
 		switch x.Fate {
 		case jsonfields.Shown:
 			shown = append(shown, f)
@@ -31,6 +36,11 @@ func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
 		}
 	}
 	return shown, hidden, clashing
+}
+
+func isPointer(v *types.Var) bool {
+	_, is := v.Type().Underlying().(*types.Pointer)
+	return is
 }
 
 // maxPointers limits the pointers that target follows, because a pointer type can point to itself.

@@ -6,6 +6,8 @@ import (
 	"go/types"
 	"slices"
 	"strings"
+
+	"farm/internal/base/text/jsonfields"
 )
 
 // Function is a function with its name.
@@ -28,14 +30,7 @@ func CheckFold(call, fold Function) (warning string, err error) {
 		return "", nil
 	}
 	c := &comparison{seen: map[[2]types.Type]bool{}}
-	err = c.arguments(results, parameters)
-	switch {
-	case err == nil && c.unset != nil && c.arrives:
-		err = &PartialError{c.unset}
-	case c.unset != nil:
-		err = c.unset
-	}
-	if err != nil {
+	if err := c.arguments(results, parameters); err != nil {
 		return "", fmt.Errorf("the fold %s does not fit the results of %s: %w. Let %[2]s return one value, of the type of the fold's parameter", fold.Name, call.Name, err)
 	}
 	if len(c.distortions) > 0 {
@@ -45,22 +40,10 @@ func CheckFold(call, fold Function) (warning string, err error) {
 	return warning, nil
 }
 
-// PartialError is the reason why a fold does not fit, although it gets a part of each result. The total is right if the fold
-// needs only that part.
-type PartialError struct{ error }
-
 // comparison compares the types that write JSON with those that read it.
 type comparison struct {
 	seen        map[[2]types.Type]bool
 	distortions []string // what JSON does to values that fit
-	unset       error    // about the first field of the fold that seems to be meant for the results, but stays zero
-	arrives     bool     // the fold gets some value
-}
-
-func (c *comparison) leaveUnset(format string, args ...any) {
-	if c.unset == nil {
-		c.unset = fmt.Errorf(format, args...)
-	}
 }
 
 func (c *comparison) warn(format string, args ...any) {
@@ -119,7 +102,6 @@ func (c *comparison) fit(from, to types.Type) error {
 		if i.NumMethods() > 0 {
 			return fmt.Errorf("JSON cannot set a value of the type %s", text(to))
 		}
-		c.arrives = true
 		return nil
 	}
 	if _, embedded, lost := method(from, "Marshal"); lost != nil && id(to) != id(embedded.Type()) {
@@ -132,7 +114,6 @@ func (c *comparison) fit(from, to types.Type) error {
 		c.warn("their times keep the offset but not the zone")
 	}
 	if isOpen(from, "Marshal") || isOpen(to, "Unmarshal") {
-		c.arrives = true
 		return nil
 	}
 	return c.underlying(from, to)
@@ -145,7 +126,6 @@ func (c *comparison) underlying(from, to types.Type) error {
 	switch u := to.Underlying().(type) {
 	case *types.Basic:
 		if b, ok := from.Underlying().(*types.Basic); ok && (holds(u, b) || c.narrows(u, b)) {
-			c.arrives = true
 			return nil
 		}
 	case *types.Slice:
@@ -165,7 +145,6 @@ func (c *comparison) underlying(from, to types.Type) error {
 		}
 	case *types.Struct:
 		if fromMap { // only the values have the names
-			c.arrives = true
 			return nil
 		}
 		if fromStruct {
@@ -219,23 +198,22 @@ func (c *comparison) structs(from, to types.Type) error {
 	wanted, hidden, clashing := fieldsOf(to.Underlying().(*types.Struct))
 	for _, f := range slices.Concat(hidden, clashing) {
 		if f.name != "_" && (len(wanted) == 0 || named(slices.Concat(given, withheld), f.name) != nil && named(wanted, f.name) == nil) {
-			c.leaveUnset("the results reach it as JSON, which cannot set the field %s of %s", f.Name(), text(to))
+			return fmt.Errorf("the results reach it as JSON, which cannot set the field %s of %s", f.Name(), text(to))
 		}
 	}
 	isUnread := func(f field) bool { return named(wanted, f.name) == nil }
 	readsAll := len(given) > 0 && len(withheld) == 0 && !slices.ContainsFunc(given, isUnread)
 	for _, f := range wanted {
 		source := named(given, f.name)
-		if source == nil && readsAll {
+		if source == nil && (readsAll || f.isOptional) {
 			c.warn("the field %s of %s stays zero", f.Name(), text(to))
 			continue
 		}
 		if source == nil {
-			c.leaveUnset("%s has the field %s, but the JSON of %s has %s", text(to), f.name, text(from), names(given))
-			continue
+			const reason = "%s has the field %s, which is no pointer and lacks the tag option omitempty, but the JSON of %s has %s"
+			return fmt.Errorf(reason, text(to), f.name, text(from), names(given))
 		}
 		if f.quoted || source.quoted { // a value that does not fit fails its fold
-			c.arrives = true
 			continue
 		}
 		if err := c.fit(source.Type(), f.Type()); err != nil {
@@ -245,14 +223,15 @@ func (c *comparison) structs(from, to types.Type) error {
 	return nil
 }
 
-// named returns the field that matches a name in JSON, or nil.
-func named(fields []field, name string) (found *field) {
-	for i, f := range fields {
-		if f.name == name || found == nil && strings.EqualFold(f.name, name) {
-			found = &fields[i]
+// named returns the field that matches a name in JSON best, or nil.
+func named(fields []field, name string) *field {
+	isEqual := func(a, b string) bool { return a == b }
+	for _, matches := range []func(a, b string) bool{isEqual, strings.EqualFold, jsonfields.HaveSameWords} {
+		if i := slices.IndexFunc(fields, func(f field) bool { return matches(f.name, name) }); i >= 0 {
+			return &fields[i]
 		}
 	}
-	return found
+	return nil
 }
 
 func names(fields []field) string {

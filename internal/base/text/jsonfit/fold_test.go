@@ -1,7 +1,6 @@
 package jsonfit
 
 import (
-	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -11,8 +10,8 @@ import (
 )
 
 func TestCheckFold(t *testing.T) {
-	warnings := map[string]string{"[]int": "not a whole number", "float32": "rounded", "struct{ Sum, N int }": "the field N of"}
-	partial := map[string]bool{"*struct{ N, m int }": true, "struct{ Sum, N int }": true, "struct{ Sum, Count int }": true}
+	warnings := map[string]string{"[]int": "not a whole number", "float32": "rounded", "struct{ Sum, N int }": "the field N of",
+		"struct{ Sum int; N *int }": "the field N of"}
 	for _, c := range []struct {
 		result, parameter string
 		fits              bool
@@ -27,6 +26,8 @@ func TestCheckFold(t *testing.T) {
 		{"struct{ Sum int }", "struct{ Sum, N int }", true},
 		{"struct{ Sum, Count int }", "struct{ Sum, N int }", false},
 		{"struct{ Sum, n int }", "struct{ Sum, Count int }", false},
+		{"struct{ Sum, Count int }", "struct{ Sum int; N *int }", true},
+		{"struct{ Name string; N int `json:\"num_reads\"` }", "struct{ NumReads int }", true},
 		{"[]byte", "string", false},
 		{"(int, string, error)", "int, string", true},
 		{"(int, string)", "int", false},
@@ -42,9 +43,6 @@ func TestCheckFold(t *testing.T) {
 		}
 		function := func(name string) Function { return Function{name, pkg.Scope().Lookup(name).(*types.Func).Signature()} }
 		warning, err := CheckFold(function("F"), function("G"))
-		if got := errors.As(err, new(*PartialError)); got != (!c.fits && partial[c.parameter]) {
-			t.Errorf("%s to %s: partial is %v", c.result, c.parameter, got)
-		}
 		want := warnings[c.parameter]
 		if !c.fits {
 			want = ""

@@ -15,7 +15,7 @@ import (
 // The fields that protoc-gen-go adds to a message.
 const (
 	UnknownField  = "unknownFields"         // the wire format of the fields that the code lacks
-	sizeField     = "sizeCache"             // no data
+	SizeField     = "sizeCache"             // no data
 	PresenceField = "XXX_presence"          // in the Opaque API: a bit for each field, in the order of declaration
 	LazyField     = "XXX_lazyUnmarshalInfo" // in the Opaque API: the wire format of the fields that are not decoded yet
 )
@@ -43,7 +43,7 @@ func (pl *Plan) FieldIndex(name string) int {
 
 // HasMessageFields reports whether a type has the fields of a message. Unlike Plan.IsMessage, it needs no generated code.
 func (pl *Plan) HasMessageFields() bool {
-	return pl.FieldIndex(UnknownField) >= 0 && pl.FieldIndex(sizeField) >= 0
+	return pl.FieldIndex(UnknownField) >= 0 && pl.FieldIndex(SizeField) >= 0
 }
 
 // ProtoTag is the content of a tag such as `protobuf:"varint,2,opt,name=cents"`.

@@ -26,6 +26,7 @@ func (m Mode) Convert(sample, unit []byte, opt valuejson.ReadOptions) ([]byte, e
 const maxIgnored = 8
 
 // ConvertKnownFields is Convert that ignores the fields for which the type has no place. It returns the first of their names.
+// Only clients of release 0.11 ask for it.
 func (m Mode) ConvertKnownFields(sample, unit []byte, opt valuejson.ReadOptions) (data []byte, ignored []string, err error) {
 	c := converter{mode: m, lenient: true}
 	data, err = c.convertLike(sample, 0, unit, opt)
@@ -93,6 +94,7 @@ func (m Mode) convert(p part, to *codec.Plan) []byte {
 func (c *converter) root(p part, to *codec.Plan) []byte {
 	table := to.SingleTable()
 	c.copying = c.mode.needsCopies(p)
+	c.meetsJSONType = c.mode != Exact || hasNoNames(p.plan()) != hasNoNames(to)
 	if !c.copying && c.mode.keepsBodies(p, table) {
 		return withHeader(p.Data, table.Header)
 	}
@@ -143,8 +145,11 @@ type converter struct {
 
 	lenient bool     // ignore the fields that have no place
 	ignored []string // their names
-	copying bool     // see needsCopies
-	private bool     // an unexported field leads to the value that is being written
+	// meetsJSONType reports whether one side can have got its type from JSON, as a map[string]any for a struct has.
+	meetsJSONType bool
+
+	copying bool // see needsCopies
+	private bool // an unexported field leads to the value that is being written
 
 	evolution *evolution // nil unless the roots are the fields of a receiver
 
@@ -331,24 +336,19 @@ func (c *converter) direct(p part, to *codec.Plan) {
 		c.structValue(p, to)
 	default:
 		c.byText(p, to)
-		c.warnOfBase64(p, to)
+		c.checkBase64(p, to)
 	}
 }
 
-// warnOfBase64 names a field that byText has converted between text and bytes. That is right if JSON has stored the
-// value, and wrong if a program has only changed the type of the field. The data does not tell which.
-func (c *converter) warnOfBase64(p part, to *codec.Plan) {
+// checkBase64 refuses a value that byText has converted between text and bytes, if both sides have the types of a Go
+// program. A program that has only changed the type of a field does not mean base64.
+func (c *converter) checkBase64(p part, to *codec.Plan) {
 	toBytes := p.kind() == codec.String && to.Kind == codec.Slice
 	toText := p.isList() && to.Kind == codec.String
-	if c.warn == nil || (!toBytes && !toText) {
-		return
+	if c.mode == Exact && !c.meetsJSONType && (toBytes || toText) {
+		c.fail("a %s does not fit %s: keep the old type, add a field or variable with the new one, and convert the value in your code",
+			codec.ShortID(p.plan()), valuejson.DescribeType(to))
 	}
-	name := "the value"
-	if len(c.path) > 0 && c.path[len(c.path)-1].name != "" {
-		name = "the field " + c.path[len(c.path)-1].name
-	}
-	c.warn(name + " is stored as " + codec.ShortID(p.plan()) + ", and was read as " + valuejson.DescribeType(to) + " through base64. " +
-		"If the text is not meant as base64, restore the old type, and add a field with the new one")
 }
 
 // byText converts between a text and the value for which it stands in JSON, such as a time or bytes in base64.

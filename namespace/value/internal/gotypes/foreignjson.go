@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"go/token"
 	"reflect"
 	"slices"
 	"strings"
@@ -30,13 +29,21 @@ func hasOwnJSON(pl *codec.Plan) bool {
 // otherwise "". methods is like valuejson.MarshalOptions.Methods.
 func ForeignJSON(unit []byte, index int, methods func(name, method string) bool) string {
 	isForeign := func(d codec.TypeDesc) bool { return writesOwnJSON(d, methods) }
-	return warningFor(unit, index, isForeign, func(p part) *codec.MismatchError {
+	var descs []codec.TypeDesc
+	_ = codec.Caught(func() { descs, _ = (&codec.Reader{Data: unit}).ReadHeader() }) // whoever writes the JSON reports it
+	if !slices.ContainsFunc(descs, isForeign) {
+		return ""
+	}
+	found := new(search).findIn(unit, index, func(p part) *codec.MismatchError {
 		if !isForeign(*p.desc()) {
 			return nil
 		}
-		const reason = "has the type %s, whose own methods farm cannot run here, so this JSON shows its stored form"
-		return &codec.MismatchError{Reason: fmt.Sprintf(reason, p.desc().Name)}
+		return &codec.MismatchError{Reason: p.desc().Name}
 	})
+	if found == nil {
+		return ""
+	}
+	return fmt.Sprintf("value%s has the type %s, whose own methods farm cannot run here, so this JSON shows its stored form", found.Path, found.Reason)
 }
 
 func writesOwnJSON(d codec.TypeDesc, methods func(name, method string) bool) bool {
@@ -45,40 +52,17 @@ func writesOwnJSON(d codec.TypeDesc, methods func(name, method string) bool) boo
 	return d.Pkg == codec.DeclaredPath && slices.ContainsFunc([]string{InGoForm, "MarshalJSON", "MarshalText"}, hasMethod)
 }
 
-// HiddenData is like ForeignJSON for a field that is not zero, and that JSON lacks. It omits the types of ForeignJSON.
-func HiddenData(unit []byte, index int, methods func(name, method string) bool) string {
-	mayHide := func(d codec.TypeDesc) bool {
-		return !codec.IsStdPackage(d.Pkg) && slices.ContainsFunc(d.Fields, func(f codec.FieldDesc) bool {
-			return !token.IsExported(f.Name) || f.Embedded || reflect.StructTag(f.Tag).Get("json") == "-"
-		})
-	}
-	var s search
-	return warningFor(unit, index, mayHide, func(p part) *codec.MismatchError {
-		if found := s.hiddenField(p); found != nil && !writesOwnJSON(*p.desc(), methods) {
-			return found
-		}
-		return nil
-	})
-}
-
-// warningFor returns the first finding of a test in a root. It reads the value only if a type of the unit is suspect.
-func warningFor(unit []byte, index int, isSuspect func(codec.TypeDesc) bool, test func(part) *codec.MismatchError) (warning string) {
-	var err error // whoever writes the JSON reports it
-	defer codec.RecoverError(&err)
-	if descs, _ := (&codec.Reader{Data: unit}).ReadHeader(); !slices.ContainsFunc(descs, isSuspect) {
-		return ""
-	}
-	found := new(search).find(openRoot(unit, index, valuejson.MarshalOptions{}), test, 0)
-	if found == nil {
-		return ""
-	}
-	return "value" + found.Path + " " + found.Reason
-}
-
-// search visits the parts of one unit that its JSON shows. It visits each part once.
+// search visits the parts of one unit, except for the fields with the tag `json:"-"`. It visits each part once.
 type search struct {
+	skips  func(part) bool // excludes a part with its content; can be nil
 	seen   map[identity]bool
 	fields map[int][]jsonfields.Field[int] // by type number
+}
+
+// findIn is find for a root. It finds nothing in a unit that it cannot read, which whoever writes the JSON reports.
+func (s *search) findIn(unit []byte, index int, test func(part) *codec.MismatchError) (found *codec.MismatchError) {
+	_ = codec.Caught(func() { found = s.find(openRoot(unit, index, valuejson.MarshalOptions{}), test, 0) })
+	return found
 }
 
 func (s *search) fieldsOf(p part) []jsonfields.Field[int] {
@@ -91,7 +75,7 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	if depth > codec.MaxJSONDepth {
 		panic(&codec.CycleError{})
 	}
-	if p.isNil() {
+	if p.isNil() || (s.skips != nil && s.skips(p)) {
 		return nil
 	}
 	if found := test(p); found != nil {
@@ -121,7 +105,7 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 		}
 	case p.kind() == codec.Struct:
 		for _, f := range s.fieldsOf(p) {
-			if x := p.member(f.Path); f.Fate == jsonfields.Shown && x.exists() {
+			if x := p.member(f.Path); f.Fate != jsonfields.Skipped && x.exists() {
 				if found := inside(pathStep{name: f.Name}, x); found != nil {
 					return found
 				}
@@ -131,13 +115,13 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	return nil
 }
 
-// mayListTypes reports whether the part is a list whose elements can be or contain types of the namespace.
+// mayListTypes reports whether the part is a list whose elements can be or contain texts, or types of the namespace.
 func (p part) mayListTypes() bool {
 	if !p.isList() {
 		return false
 	}
 	element := &p.Descs[p.desc().Elem]
-	return element.Kind > codec.String || element.Pkg == codec.DeclaredPath
+	return element.Kind >= codec.String || element.Pkg == codec.DeclaredPath
 }
 
 // isNew reports whether the search meets a reference for the first time.
@@ -157,50 +141,56 @@ func within(step pathStep, found *codec.MismatchError) *codec.MismatchError {
 	return found
 }
 
-// hiddenField finds a field of a struct that has data, and that JSON lacks. Locks have no data.
-func (s *search) hiddenField(p part) *codec.MismatchError {
-	if p.kind() != codec.Struct || codec.IsStdPackage(p.desc().Pkg) {
-		return nil
-	}
-	for _, f := range s.fieldsOf(p) {
-		if f.Fate == jsonfields.Shown || p.Descs[f.Type].Pkg == "sync" {
-			continue
-		}
-		if x := p.member(f.Path); x.exists() && !x.isZero() {
-			return &codec.MismatchError{Path: "." + f.Name, Reason: "has data that JSON does not show, so setting the variable from JSON clears that field"}
-		}
-	}
-	return nil
-}
-
 // Replacement is a value from JSON that is about to replace a stored value of the same type. Both have one root.
 type Replacement struct {
 	Stored []byte // can be only the beginning of a large unit
-	Given  []byte
-	JSON   []byte // from which Given was made
-	// IsMarked reports whether a type of the namespace has the mark InGoForm.
-	IsMarked func(name string) bool
-	// MayLackMarks makes a struct whose JSON is always {} count as marked. Programs of earlier releases mark no types.
-	MayLackMarks bool
+	JSON   []byte
+	// Given was made from JSON with the Options, whose Methods must not be nil. Given and Gaps are nil if the methods of
+	// the type have yet to read the JSON.
+	Given   []byte
+	Options valuejson.ReadOptions
+	Reset   string // a cell that gives the variable its zero value
 }
 
-// Check returns a *codec.MismatchError if the JSON would erase or misread a value of a marked type. Nobody can tell whether
-// a 13 is in the form of the type's methods or in farm's form. So JSON can only repeat such a value in its place, or
-// remove it. See mayChange for the exceptions.
-func (r Replacement) Check() (err error) {
+// Check returns a *codec.MismatchError if the JSON would clear data about which it says nothing.
+//
+// It also refuses to misread a value of a marked type. Nobody can tell whether a 13 is in the form of the type's methods or
+// in farm's form. So JSON can only repeat such a value in its place, or remove it. See mayChange for the exceptions.
+func (r Replacement) Check(hasMarks bool) (err error) {
 	defer codec.RecoverError(&err)
+	mayClear := !r.Options.Gaps.IsEmpty()
+	if r.Given == nil {
+		isRemoval := slices.Contains([]string{"null", "[]"}, string(bytes.TrimSpace(r.JSON)))
+		mayClear, hasMarks = !isRemoval && MayHaveGaps(r.Stored), false
+	}
+	mayGarble := bytes.Contains(r.JSON, []byte(`\ufffd`)) || bytes.Contains(r.JSON, []byte("\ufffd"))
+	if !mayClear && !hasMarks && !mayGarble {
+		return nil
+	}
 	c := replacementCheck{Replacement: r}
-	given := openRoot(r.Given, 0, valuejson.MarshalOptions{})
-	c.isComplete = sync.OnceValue(func() bool { return len(r.JSON) <= maxComparedJSON && isSameJSON(r.JSON, given.json()) })
-	c.stored, err = openWhole(r.Stored)
-	if err != nil {
+	if c.stored, err = openWhole(r.Stored); err != nil {
 		return err
 	}
-	if found := c.compare(given, c.stored); found != nil {
+	var found *codec.MismatchError
+	if mayClear {
+		found = r.checkCleared(c.stored)
+	}
+	if found == nil && hasMarks {
+		given := openRoot(r.Given, 0, asVariable)
+		c.isComplete = sync.OnceValue(func() bool { return len(r.JSON) <= maxComparedJSON && isSameJSON(r.JSON, given.json()) })
+		found = c.compare(given, c.stored)
+	}
+	if found == nil && mayGarble && c.stored.exists() {
+		found = new(search).find(c.stored, invalidText, 0)
+	}
+	if found != nil {
 		return found
 	}
 	return nil
 }
+
+// asVariable selects the JSON that readers of a variable get.
+var asVariable = valuejson.MarshalOptions{Unexported: true}
 
 // maxComparedJSON limits the texts for isSameJSON, which needs many times their memory.
 const maxComparedJSON = 1 << 20
@@ -214,7 +204,7 @@ func isSameJSON(a, b []byte) bool {
 func openWhole(unit []byte) (p part, err error) {
 	func() {
 		defer codec.RecoverError(&err)
-		p = openRoot(unit, 0, valuejson.MarshalOptions{})
+		p = openRoot(unit, 0, asVariable)
 	}()
 	if _, isCut := errors.AsType[*codec.CorruptError](err); isCut {
 		return part{}, nil
@@ -226,19 +216,15 @@ type replacementCheck struct {
 	Replacement
 	stored  part
 	foreign map[*codec.TypeDesc]bool
-	hides   map[part]bool
 	// isComplete reports whether the JSON has exactly the keys that farm would write.
 	isComplete func() bool
-	// Each search keeps its own record of the visited values.
-	inInterfaces, forHidden search
+
+	inInterfaces search
 }
 
 func (c *replacementCheck) isForeign(p part) bool {
 	d := p.desc()
-	return d.Pkg == codec.DeclaredPath && cached(&c.foreign, d, func() bool {
-		isSealed := len(d.Fields) > 0 && len(valuejson.Fields(p.typ, p.Shape)) == 0
-		return c.IsMarked(d.Name) || (c.MayLackMarks && isSealed)
-	})
+	return d.Pkg == codec.DeclaredPath && cached(&c.foreign, d, func() bool { return c.Options.Methods(d.Name, InGoForm) })
 }
 
 // mayChange reports whether the JSON for a part of a marked type can only be in the stored form.
@@ -248,7 +234,7 @@ func (c *replacementCheck) mayChange(p part) bool {
 		return true // farm reads only a complete instant
 	}
 	// The method of a struct could know further keys, and defaults for missing ones.
-	return c.IsMarked(d.Name+settableSuffix) && (d.Kind != codec.Struct || c.isComplete())
+	return c.Options.Methods(d.Name+settableSuffix, InGoForm) && (d.Kind != codec.Struct || c.isComplete())
 }
 
 // refuse returns the finding for a part of a marked type, and nil for others.
@@ -259,17 +245,6 @@ func (c *replacementCheck) refuse(p part) *codec.MismatchError {
 	const reason = "JSON would erase or misread this value of the type %s, whose JSON only its own program knows: " +
 		"change the variable in that program or in a cell"
 	return &codec.MismatchError{Reason: fmt.Sprintf(reason, p.desc().Name)}
-}
-
-// hidesData reports whether the JSON of a stored part lacks something. That is possible if the part is absent.
-func (c *replacementCheck) hidesData(p part) bool {
-	if p.exists() && p.kind() <= codec.String { // saves an entry for each number of a large variable
-		return false
-	}
-	return !p.exists() || cached(&c.hides, p, func() bool {
-		c.forHidden.seen = nil
-		return c.forHidden.find(p, c.forHidden.hiddenField, 0) != nil
-	})
 }
 
 // compare checks a given part against the stored part in the same place, which can be absent.
@@ -304,13 +279,13 @@ func (c *replacementCheck) compare(given, stored part) *codec.MismatchError {
 
 // keeps reports whether a given value of a marked type means the same as before.
 func (c *replacementCheck) keeps(given, stored part) bool {
-	if !stored.exists() { // a zero in a new place can be the remainder of a value that has moved
-		return given.isZero() && !c.hidesData(c.stored)
+	if !stored.exists() { // the place is new, or lies behind the beginning of a large unit
+		return given.isZero() && c.stored.exists()
 	}
 	if given.kind() == codec.String { // JSON shows different invalid bytes as the same character
 		return given.read().Text() == stored.read().Text()
 	}
-	return !c.hidesData(stored) && bytes.Equal(given.json(), stored.json())
+	return bytes.Equal(given.json(), stored.json())
 }
 
 func (c *replacementCheck) compareElements(given, stored part) *codec.MismatchError {

@@ -135,7 +135,8 @@ func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 		to.Elem = s.plan(from.Elem, from.Kind == codec.Pointer || from.Kind == codec.Slice || (from.Kind == codec.Array && addressable))
 	}
 	for _, f := range from.Fields {
-		if isOwnTime(from) || !s.leavesOut(f) {
+		isSizeCache := !s.exact && f.Name == codec.SizeField && codec.IsMessage(from.Type) // proto.Marshal fills it
+		if isOwnTime(from) || (!s.leavesOut(f) && !isSizeCache) {
 			to.Fields = append(to.Fields, s.field(f, addressable))
 		}
 	}

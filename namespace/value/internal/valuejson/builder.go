@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
 )
@@ -467,7 +468,7 @@ type givenField struct {
 
 // PlanShape returns the shape of a plan for Fields.
 func PlanShape(pl *codec.Plan) Shape[*codec.Plan] {
-	s := Shape[*codec.Plan]{kind: pl.Kind, named: pl.Name != "", elem: pl.Elem}
+	s := Shape[*codec.Plan]{kind: pl.Kind, named: pl.Name != "", pkg: pl.Pkg, name: pl.Name, elem: pl.Elem}
 	for _, f := range pl.Fields {
 		s.fields = append(s.fields, structField[*codec.Plan]{Name: f.Name, Tag: f.Tag, Embedded: f.Embedded, Type: f.Plan})
 	}
@@ -476,19 +477,13 @@ func PlanShape(pl *codec.Plan) Shape[*codec.Plan] {
 
 // structObject reads a struct.
 func (b *Builder) structObject(pl *codec.Plan, n int) {
-	if f := embeddedUnmarshaler(pl); f != nil { // the struct has the methods of the embedded type
-		b.structFields(pl, []givenField{{f, n}}, 0)
+	embedded := embeddedUnmarshaler(pl)
+	fields := b.fieldsOf(pl, embedded != nil)
+	if embedded != nil { // the struct has the methods of the embedded type
+		b.structFields(pl, []givenField{{embedded, n}}, 0)
 		return
 	}
 	b.requireFit(b.Tree.FirstByte(n) == '{', pl, n)
-	fields, ok := b.fields[pl]
-	if !ok {
-		if b.fields == nil {
-			b.fields = map[*codec.Plan][]Field[*codec.Plan]{}
-		}
-		fields = Fields(pl, PlanShape)
-		b.fields[pl] = fields
-	}
 	var given []givenField
 	items := b.Tree.children(n)
 	for i := 0; i < len(items); i += 2 {
@@ -504,6 +499,9 @@ func (b *Builder) structObject(pl *codec.Plan, n int) {
 			}
 			continue
 		}
+		if at := fields[f].fills; at != nil && b.Options.Gaps != nil {
+			b.Options.Gaps[*at], fields[f].fills = false, nil
+		}
 		again := slices.IndexFunc(given, func(g givenField) bool { return g.Field == &fields[f] })
 		switch {
 		case again < 0:
@@ -513,6 +511,25 @@ func (b *Builder) structObject(pl *codec.Plan, n int) {
 		}
 	}
 	b.structFields(pl, given, 0)
+}
+
+// fieldsOf returns the fields that keys can fill. It records the gaps that an object without keys would leave.
+func (b *Builder) fieldsOf(pl *codec.Plan, readsOnlyEmbedded bool) []Field[*codec.Plan] {
+	if fields, ok := b.fields[pl]; ok {
+		return fields
+	}
+	if b.fields == nil {
+		b.fields = map[*codec.Plan][]Field[*codec.Plan]{}
+	}
+	if b.Options.Unexported {
+		b.fields[pl] = fieldsWithUnexported(pl, PlanShape)
+	} else {
+		b.fields[pl] = Fields(pl, PlanShape)
+	}
+	if b.Options.Gaps != nil {
+		openFields(b.Options.Gaps, pl, PlanShape, func(f jsonfields.Field[*codec.Plan]) bool { return readsOnlyEmbedded || f.Fate != jsonfields.Shown })
+	}
+	return b.fields[pl]
 }
 
 // embeddedUnmarshaler returns an embedded standard library type that reads JSON by itself, such
@@ -649,6 +666,8 @@ func (b *Builder) opaque(pl *codec.Plan, j []byte) {
 		if err := pl.Encoding.FromJSON(v.UnsafePointer(), j); err != nil {
 			b.fail("%v", err)
 		}
+	} else if j != nil {
+		b.Options.Gaps.open(gap{typeKey(PlanShape(pl)), wholeValue})
 	}
 	raw, err := pl.Encoding.Encode(v.UnsafePointer())
 	if err != nil {

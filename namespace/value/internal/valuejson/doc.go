@@ -8,7 +8,7 @@
 // # Invariants
 //
 //   - Marshal returns the complete JSON or an error. Where encoding/json accepts the value, the text equals that of Go 1.26
-//     without HTML escaping, whichever version of Go has built the process.
+//     without HTML escaping, whichever version of Go has built the process. Only the options for results and variables add to it.
 //   - Only the forms for people can be cut short, and nothing reads them back.
 //   - Functions that take or return a unit call no method of the user's types. If their options report such a method, the error
 //     is a *codec.MethodError, or Export asks for a cell. Only [MarshalResult] and the functions whose names end with

@@ -13,12 +13,16 @@ type Field[T comparable] struct {
 	OmitEmpty bool
 	OmitZero  bool
 	Quoted    bool // the tag option "string" applies
+
+	fills *gap // for an unexported field: the gap that its key fills
 }
 
 // Shape has the properties of a type that Fields needs.
 type Shape[T comparable] struct {
 	kind   codec.Kind
 	named  bool
+	pkg    string // of a named type in a plan or a unit
+	name   string
 	elem   T // target of a pointer type
 	fields []structField[T]
 }

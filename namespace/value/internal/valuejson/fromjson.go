@@ -52,6 +52,11 @@ type ReadOptions struct {
 	// *codec.MethodError if the value's type mentions such a type. If Methods is nil, no type has such
 	// methods.
 	Methods func(name, method string) bool
+	// Unexported lets keys fill the unexported fields that MarshalOptions.Unexported writes.
+	Unexported bool
+	// Gaps, unless it is nil, records the parts that become zero because the JSON says nothing about them. An exported
+	// field without a key is no gap.
+	Gaps Gaps
 }
 
 // FromJSON is the function FromJSON with options.

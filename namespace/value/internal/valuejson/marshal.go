@@ -64,6 +64,11 @@ type MarshalOptions struct {
 	// Result selects the JSON of results, which hides no loss. An error or a big.Int is not {}, but its text or
 	// number, and text that is not valid UTF-8 is refused. Methods must then also report the method Error.
 	Result bool
+	// Unexported selects the JSON of variables. It has the unexported fields of the user's types, the rows of a
+	// matrix, and the texts of errors and of a strings.Builder.
+	Unexported bool
+	// Gaps, unless it is nil, records what the JSON lacks.
+	Gaps Gaps
 }
 
 func (o MarshalOptions) withDefaults() MarshalOptions {
@@ -207,8 +212,9 @@ func (w *Writer) value(t int, addressable bool) {
 		w.complex(d)
 		return
 	}
-	addressable = addressable || (w.display && d.Kind == codec.Opaque) // people see the digits of a big.Int
-	if (w.display && w.displayValue(t)) || w.specialValue(t, addressable) || (w.Options.Result && w.emptiedValue(t)) {
+	showsAll := w.display || w.Options.Unexported
+	addressable = addressable || (showsAll && d.Kind == codec.Opaque) // people see the digits of a big.Int
+	if (showsAll && w.displayValue(t)) || w.specialValue(t, addressable) || (w.Options.Result && w.emptiedValue(t)) {
 		return
 	}
 	switch d.Kind {
@@ -219,6 +225,9 @@ func (w *Writer) value(t int, addressable bool) {
 		}
 		w.Bytes(w.Count(1))
 		w.put("{}")
+		if w.Options.Gaps != nil {
+			w.Options.Gaps.open(gap{typeKey(w.Shape(t)), wholeValue})
+		}
 	case codec.Array:
 		w.list(d.Elem, d.Len, addressable)
 	case codec.Struct:
@@ -323,6 +332,7 @@ func (w *Writer) list(t, n int, addressable bool) {
 
 // object writes a struct.
 func (w *Writer) object(t int, addressable bool) {
+	w.recordGaps(t, w.typeInfo(t).fields)
 	w.enter()
 	w.put("{")
 	w.eachField(t, func(f *jsonFieldInfo) bool {
@@ -444,7 +454,7 @@ func (w *Writer) referenceTarget(d *codec.TypeDesc) {
 	switch {
 	case r.Tag == codec.TagNil:
 		w.put("null")
-	case r.Tag == codec.TagStd && (w.display || (w.Options.Result && isStdError(r.Name))):
+	case r.Tag == codec.TagStd && (w.display || w.Options.Unexported || (w.Options.Result && isStdError(r.Name))):
 		w.out = plainjson.AppendText(w.out, stdText(r.Name))
 	case r.Tag == codec.TagStd: // an error or a time zone, which have no exported fields
 		if w.export != nil {
@@ -739,6 +749,8 @@ func (w *Writer) exactFields(t int) bool {
 type jsonTypeInfo struct {
 	special bool            // encoding/json calls its methods or treats it specially
 	fields  []jsonFieldInfo // fields of a struct
+
+	hasRecordedGaps bool
 }
 
 // jsonFieldInfo is a field of a struct that its JSON can contain.
@@ -752,7 +764,7 @@ type jsonFieldInfo struct {
 // Shape returns the shape of a type for Fields.
 func (w *Writer) Shape(t int) Shape[int] {
 	d := &w.Descs[t]
-	s := Shape[int]{kind: d.Kind, named: d.Name != "", elem: d.Elem}
+	s := Shape[int]{kind: d.Kind, named: d.Name != "", pkg: d.Pkg, name: d.Name, elem: d.Elem}
 	for _, f := range d.Fields {
 		s.fields = append(s.fields, structField[int](f))
 	}
@@ -772,8 +784,11 @@ func (w *Writer) typeInfo(t int) *jsonTypeInfo {
 		return dt
 	}
 	fields := Fields(t, w.Shape)
-	if w.display {
+	switch {
+	case w.display:
 		fields = w.withPrivateFields(t, fields)
+	case w.Options.Unexported:
+		fields = fieldsWithUnexported(t, w.Shape)
 	}
 	for _, f := range fields {
 		x := jsonFieldInfo{Field: f, text: string(plainjson.AppendText(nil, f.Name)) + ":"}
@@ -943,6 +958,7 @@ func (w *Writer) valueByMethod(t int, addressable bool, method string) bool {
 	}
 	there := true
 	if len(path) > 0 {
+		w.recordGaps(w.pointee(t), nil) // the embedded value replaces the other fields
 		there = w.SeekField(t, begin, path)
 		for _, i := range path {
 			if d.Kind == codec.Pointer {

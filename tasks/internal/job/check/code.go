@@ -28,15 +28,11 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 	var warnings []*api.Finding
 	for _, f := range findings {
 		switch {
-		case f.RefusesNew:
-			if _, err := m.farm.Job(ctx, m.ID); errors.Is(err, conn.ErrNotFound) {
-				return nil, &RefusalError{f}
-			} else if err != nil {
-				return nil, err
-			}
-			warnings = append(warnings, f)
+		case f.RefusesNew && !m.continuesJob(ctx):
+			return nil, &RefusalError{f}
 		case !f.Refuses:
 			warnings = append(warnings, f)
+		case f.Code == finding.FoldTypes && m.continuesJob(ctx): // release 0.11 has accepted more folds
 		case !f.UnlessDeclared || m.foldNamespaceStaysEmpty(ctx):
 			return nil, &RefusalError{f}
 		}
@@ -56,6 +52,12 @@ func (m *Plan) findInCode(ctx context.Context) (findings []*api.Finding, err err
 	}
 	answer, err := m.askAboutCode(ctx)
 	return append(findings, answer.GetFindings()...), err
+}
+
+// continuesJob reports whether the job of the map exists.
+func (m *Plan) continuesJob(ctx context.Context) bool {
+	_, err := m.farm.Job(ctx, m.ID)
+	return err == nil
 }
 
 // askAboutCode returns the answer of the farm about the cell of the map.

@@ -26,6 +26,7 @@ type Result struct {
 	Discarded, Notice string
 	Joined            bool
 
+	Exact     []byte        // as in api.Task
 	Created   *api.Manifest // bundle of the files that the task has created, or nil
 	Reused    bool          // the task has the result of an earlier one
 	hasStderr bool          // the task has written to standard error
@@ -82,7 +83,10 @@ func (x *Result) setTask(t *api.Task) {
 // setOutcome copies the outcome of input k of a task. An input can succeed in a task that fails.
 func (x *Result) setOutcome(t *api.Task, k int) {
 	x.setTask(t)
-	x.Value, x.Error = nil, nil
+	x.Value, x.Error, x.Exact = nil, nil, nil
+	if k < len(t.Exact) && len(t.Exact[k]) > 0 {
+		x.Exact = t.Exact[k]
+	}
 	switch notJSON := errorOfInput(t.Missing, k); {
 	case k < len(t.Results) && notJSON != nil:
 		x.State, x.Error = record.Succeeded, notJSON

@@ -141,6 +141,7 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 		return fmt.Errorf("result of task %s: %w", t.Id, err)
 	}
 	t.Value, t.Results, t.Missing, t.LargeResult = o.Value, o.Results, o.Missing, nil
+	t.Exact = api.ExactResults(&o, t.Job)
 	if t.Job == "" && len(o.Encoded) == 1 {
 		t.Encoded = o.Encoded[0]
 	}

@@ -31,7 +31,7 @@ type Value struct {
 // NewValue returns a value that comes from the files at paths.
 func NewValue(streams *console.Streams, paths []string) *Value {
 	v := &Value{Reader: Reader{Streams: streams, Paths: paths}, MaxBytes: tasks.MaxSetBytes}
-	v.MaxRecord, v.Arrays, v.GoValues = tasks.MaxSetBytes, records.ArraysWhole, true
+	v.MaxRecord, v.Arrays, v.GoValues, v.SetsPrivate = tasks.MaxSetBytes, records.ArraysWhole, true, true
 	return v
 }
 

@@ -148,12 +148,12 @@ func (x trial) unconvertedJob() {
 	}
 }
 
-// Only the values tell that a fold can read nothing of the results of a handler, a command or a function that returns a map.
+// Only the values tell whether the results of a handler, a command or a function that returns a map fill the fields of a fold.
 func (x trial) unreadResults() {
-	const source = `type Sum struct{ Total int }
+	const source = `type Sum struct{ NumReads int }
 var total int
 func F(key string) map[string]int { return map[string]int{key: 7} }
-func Add(s Sum) int { total += s.Total; return total }`
+func Add(s Sum) int { total += s.NumReads; return total }`
 	mux := tasks.NewMux()
 	tasks.Declare[string, map[string]int]("count", tasks.Task{}).Handle(mux, func(_ context.Context, key string) (map[string]int, error) { return map[string]int{key: 7}, nil })
 	var worker sync.WaitGroup
@@ -161,23 +161,19 @@ func Add(s Sum) int { total += s.Total; return total }`
 	x.t.Cleanup(worker.Wait)
 
 	for _, kind := range []string{`"call":"F"`, `"handler":"count"`, `"command":["printf","{\"%s\":7}","{}"]`} {
-		for key, warns := range map[string]bool{"count": true, "total": false} {
+		for key, state := range map[string]string{"count": "failed", "num_reads": "succeeded"} {
 			id := x.named(generatedJob{}).id
 			job := fmt.Sprintf(`"id":%q,"fold_namespace":%[1]q,"fold_call":"Add","inputs":[%q]`, id, key)
-			answer := x.send("POST jobs?wait=2m", cell(source, kind, job), http.StatusCreated, `"state":"succeeded"`)
-			if strings.Contains(answer, finding.FoldWarning) != warns {
-				x.t.Errorf("%s with the key %s: %s", kind, key, answer)
+			x.send("POST jobs?wait=2m", cell(source, kind, job), http.StatusCreated, `"state":"`+state+`"`)
+			if state == "succeeded" {
+				x.send("GET namespaces/"+id+"/variables/total", "", http.StatusOK, `"value":7`)
 			}
 		}
 	}
 
 	j := x.named(x.generate())
 	j.mistake, j.records = strings.NewReplacer(j.source(), source), []any{"count"}
-	_, waited, _ := x.mapCommand(j)
-	_, later, _ := x.command("job", "wait", j.id)
-	for _, said := range []string{waited, later} {
-		if strings.Count(said, `none of the keys "count" fits a field of Sum`) != 1 {
-			x.t.Errorf("the command says %q", said)
-		}
+	if _, said, _ := x.mapCommand(j); !strings.Contains(said, `the key "count" fills no field of Sum`) {
+		x.t.Errorf("the command says %q", said)
 	}
 }

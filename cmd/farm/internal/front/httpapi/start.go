@@ -77,7 +77,6 @@ func startJob(c *call) error {
 	if err != nil {
 		return err
 	}
-	c.warnOfFold(job)
 	return writeJSON(c.w, http.StatusCreated, StartedJob{jobAnswer(job), c.warnings})
 }
 

@@ -49,20 +49,6 @@ func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) b
 	return err == nil
 }
 
-// warnOfFold passes on the warning of a fold that can read nothing of its results.
-func (c *call) warnOfFold(job *tasks.Job) {
-	if job.LastFold == "" {
-		return
-	}
-	last, err := c.getTask(job.LastFold)
-	if err != nil { // the job has started all the same
-		return
-	}
-	if warning := finding.OfFoldTask(last.Stderr); warning != "" {
-		c.warn(finding.FoldJSON, warning)
-	}
-}
-
 // warn adds a warning to the answer, unless the answer has the same message already.
 func (c *call) warn(code, message string) {
 	if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Message == message }) {

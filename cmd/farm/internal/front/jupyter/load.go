@@ -61,9 +61,9 @@ func (r *run) setLoaded(name string, value *datafile.Value, typ *records.Type) e
 	case len(value.JSON) > tasks.MaxSetBytes && value.JSON[0] == '[' && typ != nil:
 		return r.setLargeList(name, value)
 	case value.Strict:
-		return r.namespace().SetJSONStrict(r.wait, name, value.JSON)
+		return r.namespace().SetJSON(r.wait, name, value.JSON)
 	}
-	return r.namespace().SetJSON(r.wait, name, value.JSON)
+	return r.namespace().SetJSONData(r.wait, name, value.JSON)
 }
 
 // setLargeList sets a declared variable to a list whose JSON is too large for the farm. The kernel sends the list in

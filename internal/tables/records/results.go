@@ -1,0 +1,126 @@
+package records
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// FoldKeys matches the keys of results with the fields of a fold's parameter, by the rules for the keys of inputs. Unlike
+// Inputs, it converts no values, and decides each result alone, so that the size of a batch changes no total.
+type FoldKeys struct {
+	typ  *Type
+	last map[*Type]assignment // most objects of a type have the keys of the previous one
+}
+
+// NewFoldKeys returns nil if a type contains no struct.
+func NewFoldKeys(t *Type) *FoldKeys {
+	if !t.mayHaveStruct() {
+		return nil
+	}
+	return &FoldKeys{typ: t, last: map[*Type]assignment{}}
+}
+
+func (t *Type) mayHaveStruct() bool {
+	switch {
+	case t.Tuple:
+		return slices.ContainsFunc(t.Fields, func(f Field) bool { return f.Type.mayHaveStruct() })
+	case t.Elem != nil:
+		return t.Elem.mayHaveStruct()
+	}
+	return t.Kind == Struct || t.deeper != nil
+}
+
+// Match returns valid JSON with the names of the fields as its keys, or nil if it has them already. It returns an error if a
+// field stays unfilled beside a key that fills no field, because the two then seem to be different names for one thing.
+func (k *FoldKeys) Match(result []byte) ([]byte, error) { return k.match(trimBlank(result), k.typ) }
+
+func (k *FoldKeys) match(value []byte, declared *Type) (matched []byte, err error) {
+	if declared == nil || (value[0] != '{' && value[0] != '[') || !declared.mayHaveStruct() {
+		return nil, nil
+	}
+	t := declared.complete()
+	var keys, values [][]byte
+	for key, member := range members(value) {
+		keys, values = append(keys, key), append(values, member)
+	}
+	var fields []*Field
+	if t.Kind == Struct && !t.Tuple && value[0] == '{' {
+		if fields, err = k.fieldsFor(declared, keys); err != nil {
+			return nil, err
+		}
+	}
+	changed := false
+	for i, key := range keys {
+		var inner *Type
+		switch {
+		case fields == nil:
+			inner, _ = t.part(i, key)
+		case fields[i] != nil:
+			inner = fields[i].Type
+			if name := fields[i].Name; !bytes.EqualFold(key[1:len(key)-1], []byte(name)) {
+				keys[i], changed = appendText(nil, name), true
+			}
+		}
+		member, err := k.match(values[i], inner)
+		if err != nil {
+			return nil, err
+		}
+		if member != nil {
+			values[i], changed = member, true
+		}
+	}
+	if !changed {
+		return nil, nil
+	}
+	return joinMembers(value, keys, values), nil
+}
+
+// fieldsFor returns the field for each key of an object, or nil.
+func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
+	if last, ok := k.last[declared]; ok && slices.EqualFunc(last.keys, keys, bytes.Equal) {
+		return last.fields, nil
+	}
+	t, names := declared.complete(), make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = keyText(key)
+	}
+	fields, unread := t.assign(names), ""
+	for i, name := range names {
+		if t.field(name) != nil {
+			continue
+		}
+		if t.similarField(name) == nil { // such as _id beside ID
+			fields[i] = nil
+		}
+		if why := t.unsettable(name); fields[i] == nil && why != "" {
+			return nil, fmt.Errorf("the result has the key %s for %s, but %s", quote(name), t.Name, why)
+		}
+		if fields[i] == nil {
+			unread = cmp.Or(unread, quote(name))
+		}
+	}
+	if empty := t.unfilled(fields); unread != "" && empty != "" {
+		const text = "the key %s fills no field of %s, and no key fills its field %s: give that field the name of its key, " +
+			"or make it a pointer or give it the tag option omitempty if it may stay empty, and start a new job"
+		return nil, fmt.Errorf(text, unread, t.Name, empty)
+	}
+	k.last[declared] = assignment{slices.Clone(keys), fields}
+	return fields, nil
+}
+
+// unfilled returns the name of a field that needs a key and is not among the filled ones, or "".
+func (t *Type) unfilled(filled []*Field) string {
+	if len(t.Fields) == 0 && len(t.Private) > 0 {
+		return t.Private[0] + ", which is not exported"
+	}
+	for i := range t.Fields {
+		f := &t.Fields[i]
+		isOptional := f.Type.complete().Pointer || f.Type.Optional || f.behindPointer
+		if !isOptional && !slices.Contains(filled, f) {
+			return f.Name
+		}
+	}
+	return ""
+}

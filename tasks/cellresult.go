@@ -1,0 +1,60 @@
+package tasks
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"farm/internal/work/kinds"
+	"farm/namespace/value"
+)
+
+// takeExact keeps the exact value of a cell. If Value has only {} for some data, as for a point{x, y}, it gets the JSON
+// that a variable would have.
+func (i *Info) takeExact(unit []byte) {
+	i.exact = unit
+	if !bytes.Contains(i.Value, []byte("{}")) {
+		return
+	}
+	opt := value.MarshalOptions{Result: true, Methods: func(string, string) bool { return false }}
+	if _, emptied := value.CheckShown(unit, 0, i.Value, opt); emptied == nil {
+		return
+	}
+	if plain, _ := value.Marshal(unit, 0, opt); !bytes.Equal(plain, i.Value) { // a method has written Value
+		return
+	}
+	i.Value, _, _ = variableJSON(unit, 0, opt) // it falls back to plain
+	if i.Shown == string(i.Value) {
+		i.Shown = ""
+	}
+}
+
+// decodeValue is Decode for a task that has called no method.
+func (i *Info) decodeValue(v any) error {
+	switch {
+	case i.exact != nil:
+	case i.Missing != "":
+		return fmt.Errorf("%w: the result of task %s is missing: %s", ErrLimit, i.ID, i.Missing)
+	case i.Value == nil:
+		return fmt.Errorf("%w: task %s has no result", ErrNotFound, i.ID)
+	case i.Kind != string(kinds.Cell):
+		return json.Unmarshal(i.Value, v)
+	}
+	return decodeCellResult(i.ID, value.CellResult{JSON: i.Value, Unit: i.exact, Shown: []byte(i.Shown)}, v)
+}
+
+// Decode stores the result of the input in v, as [Info.Decode] does. So the result of a cell's function arrives with the
+// unexported fields that Value lacks. For an input without a result, Decode returns the error of Err.
+func (x InputResult) Decode(v any) error {
+	if err := x.Err(); err != nil && x.exact == nil {
+		return err
+	}
+	return decodeCellResult(x.Task, value.CellResult{JSON: x.Value, Unit: x.exact}, v)
+}
+
+func decodeCellResult(task string, r value.CellResult, v any) error {
+	if err := r.Decode(v); err != nil {
+		return fmt.Errorf("the result of task %s: %w", task, valueError(err))
+	}
+	return nil
+}
