@@ -160,7 +160,7 @@ func TestJSONOfAVariableHasItsData(t *testing.T) {
 	type track struct {
 		point
 		Name   string
-		mu     sync.Mutex
+		mu     sync.Mutex //nolint:unused // JSON must leave it out
 		marks  map[point]*closed
 		total  big.Int
 		Secret string `json:"-"`

@@ -9,8 +9,7 @@ import (
 )
 
 // WaitsFor describes for people why a queued task waits, or that the worker of a running one is silent.
-// It returns "" for other tasks. There
-// can be more reasons than the one that it returns.
+// It returns "" for other tasks. There can be more reasons than the one that it returns.
 func (s *State) WaitsFor(t *TaskRecord) string {
 	n := cmp.Or(t.behindIn(), s.namespaces.get(t.Home()))
 	switch {
@@ -32,12 +31,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
-	case t.inBackoff(s.due()) && t.memoryWait.awaitsRepairs():
-		return awaitedRepairs
-	case t.inBackoff(s.due()) && t.hasMemoryWait():
-		return awaitedMemory
 	case t.inBackoff(s.due()):
-		return "its next attempt, after a failure"
+		return t.describeBackoff()
 	case t.NotBefore > s.due():
 		return "its start time"
 	case s.full != "" && t.Kind == Run:
@@ -57,6 +52,16 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		reason += "; its attempt continues if the lost worker " + t.Worker + " returns first"
 	}
 	return reason
+}
+
+func (t *TaskRecord) describeBackoff() string {
+	switch {
+	case t.memoryWait.awaitsRepairs():
+		return awaitedRepairs
+	case t.hasMemoryWait():
+		return awaitedMemory
+	}
+	return "its next attempt, after a failure"
 }
 
 // describePause returns the end of the reason why a task waits in the line, if the next task to

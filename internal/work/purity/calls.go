@@ -225,7 +225,7 @@ func (f *frame) evalCall(x *ast.CallExpr) value {
 	sig, ok := f.typeOf(x.Fun).Underlying().(*types.Signature)
 	if ok && sig.Variadic() && !x.Ellipsis.IsValid() && count >= sig.Params().Len() {
 		fixed := sig.Params().Len() - 1
-		rest := value(slices.Concat(c.args[fixed:]...))
+		rest := slices.Concat(c.args[fixed:]...)
 		c.args = append(c.args[:fixed], pointerTo(f.allocate(rest.under(elementStep))))
 	}
 	return f.invoke(f.eval(x.Fun), c)

@@ -59,7 +59,7 @@ func TestCachesOfMessagesAreNoData(t *testing.T) {
 }
 
 func TestJSONDropsNoData(t *testing.T) {
-	type point struct{ x, y int }
+	type point struct{ x, y int } //nolint:unused // the test needs a field that stays zero
 	type user struct {
 		Name string
 		hash string
