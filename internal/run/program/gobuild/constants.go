@@ -40,7 +40,7 @@ func (p *Package) AddConstants(ctx context.Context, arch string, d *schema.Descr
 	for i, t := range d.Types {
 		_, name, _ := strings.Cut(t.Text, ".")
 		if at := slices.IndexFunc(lists, func(l *constantList) bool { return l.typeName == t.Package+"."+name }); at >= 0 {
-			d.Types[i].Constants = lists[at].describe()
+			d.Types[i].Constants, lists[at].fields = lists[at].describe(), nil // the type speaks for all fields
 		}
 	}
 	for _, l := range lists {
@@ -54,7 +54,7 @@ type constantList struct {
 	typeName string // such as example.com/shop.State; empty for such a group
 	members  []*member
 	computes bool          // the code adds or multiplies values of the type
-	fields   []structField // of a group: the code assigns its constants to these fields, or compares them
+	fields   []structField // its constants with iota can reach these fields, although they lack its type
 }
 
 // member is a constant of a list.
@@ -79,6 +79,10 @@ func (x *inspection) constantLists() []*constantList {
 	}
 	for _, file := range x.files {
 		ast.PreorderStack(file, nil, f.visit)
+	}
+	flows := x.findFlows()
+	for _, l := range f.lists {
+		l.fields = flows.fieldsOf(l)
 	}
 	return f.lists
 }

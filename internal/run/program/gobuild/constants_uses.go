@@ -67,15 +67,13 @@ func (f *constantFinder) recordUse(m *member, e ast.Expr, stack []ast.Node) {
 	for f.passesOn(stack[len(stack)-1]) {
 		e, stack = stack[len(stack)-1].(ast.Expr), stack[:len(stack)-1]
 	}
-	use, partner := useOf(e, stack)
-	if t := f.TypeOf(e); use == asValue && m.list.typeName != "" && t != nil && !types.Identical(t, m.Type()) {
-		use = 0 // as in return int(numStates)
+	use := f.useOf(e, stack)
+	t := f.TypeOf(e)
+	isConverted := m.list.typeName != "" && t != nil && !types.Identical(t, m.Type())
+	if isConverted && (use == asValue || use == asRank) {
+		use = 0 // as in return int(numStates), or in len(items) > int(Quota)
 	}
 	m.uses |= use
-	field, isField := f.fieldIn(partner)
-	if isField && m.list.typeName == "" && !slices.Contains(m.list.fields, field) {
-		m.list.fields = append(m.list.fields, field)
-	}
 }
 
 // passesOn reports whether a node only wraps the constant in it, as in (shop.Read | Write) or int(Paid).
@@ -91,61 +89,48 @@ func (f *constantFinder) passesOn(n ast.Node) bool {
 	return false
 }
 
-// useOf returns the use of an expression, and the expression that gets it or is compared with it. That can be nil.
-func useOf(e ast.Expr, stack []ast.Node) (use constantUse, partner ast.Expr) {
+// useOf returns the use of an expression.
+func (f *constantFinder) useOf(e ast.Expr, stack []ast.Node) constantUse {
 	switch parent := stack[len(stack)-1].(type) {
 	case *ast.BinaryExpr:
 		return useAsOperand(e, parent, stack[len(stack)-2])
-	case *ast.CaseClause:
-		const switchDepth = 3 // the clause, its block and the statement
-		if s, hasTag := stack[len(stack)-switchDepth].(*ast.SwitchStmt); hasTag {
-			return asTest, s.Tag
-		}
-	case *ast.IndexExpr:
-		return asTest, parent.X
+	case *ast.CaseClause, *ast.IndexExpr:
+		return asTest
 	case *ast.KeyValueExpr:
 		if parent.Key == e {
-			return asTest, nil
+			return asTest
 		}
-		return asValue, parent.Key
-	case *ast.AssignStmt:
-		return asValue, parent.Lhs[min(max(slices.Index(parent.Rhs, e), 0), len(parent.Lhs)-1)]
+		return asValue
 	case *ast.CallExpr:
 		switch name := nameCalledBy(parent); {
 		case name == "make":
-			return asSize, nil
-		case name == "append", name == "Contains" && len(parent.Args) > 0:
-			return asValue, parent.Args[0]
+			return asSize
+		case name == "append", name == "Contains", f.ownCallee(parent) != nil: // unlike fmt.Errorf or rand.Intn
+			return asValue
 		}
-		return asValue, nil
-	case *ast.ReturnStmt, *ast.CompositeLit:
-		return asValue, nil
+	case *ast.AssignStmt, *ast.ReturnStmt, *ast.CompositeLit:
+		return asValue
 	case *ast.ArrayType, *ast.RangeStmt:
-		return asSize, nil
+		return asSize
 	}
-	return 0, nil
+	return 0
 }
 
 // useAsOperand is useOf for an operand. outer is the node around the operation.
-func useAsOperand(e ast.Expr, operation *ast.BinaryExpr, outer ast.Node) (use constantUse, partner ast.Expr) {
-	isRight := operation.Y == e
-	partner = operation.Y
-	if isRight {
-		partner = operation.X
-	}
+func useAsOperand(e ast.Expr, operation *ast.BinaryExpr, outer ast.Node) constantUse {
 	_, isInLoop := outer.(*ast.ForStmt)
 	switch operation.Op {
 	case token.EQL, token.NEQ, token.AND, token.AND_NOT, token.OR:
-		return asTest, partner
+		return asTest
 	case token.LSS, token.LEQ, token.GTR, token.GEQ:
-		if isInLoop && isRight && operation.Op == token.LSS {
-			return asEnd, nil
+		if isInLoop && operation.Y == e && operation.Op == token.LSS {
+			return asEnd
 		}
-		return asRank, partner
+		return asRank
 	case token.REM:
-		return asSize, nil
+		return asSize
 	default:
-		return 0, nil
+		return 0
 	}
 }
 
@@ -156,12 +141,14 @@ func (l *constantList) isEnumeration() bool {
 	var numbers []int64
 	own := slices.DeleteFunc(slices.Clone(l.members), func(m *member) bool { return m.isDerived && !m.hasIota })
 	for _, m := range own {
-		uses |= m.uses
+		if m.Val().ExactString() != "0" { // amounts are compared with zero too
+			uses |= m.uses
+		}
 		if n, isInteger := constant.Int64Val(constant.ToInt(m.Val())); isInteger {
 			numbers = append(numbers, n)
 		}
 	}
-	if l.computes || len(own) == 0 {
+	if l.computes || len(own) == 0 || own[0].Val().Kind() == constant.Float {
 		return false
 	}
 	slices.Sort(numbers)
@@ -173,17 +160,43 @@ func (l *constantList) isEnumeration() bool {
 }
 
 var (
-	wordOfName = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
-	// endWords are the words that the name of a counting constant often has, but a label can have them too.
-	endWords = []string{"n", "count", "max", "last", "end", "total", "sentinel", "limit", "len", "size"}
+	wordOfName = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]{2,}\b|[A-Z]{2,}_|[A-Z]`)
+	numberName = regexp.MustCompile(`^_?([nN]um|[nN]umber|NUM)[A-Z_]`)
+	// These words are common in the name of a counting constant. Labels often have the vague ones, as StageEnd does.
+	countingWords = []string{"n", "count", "max", "sentinel", "len"}
+	vagueWords    = []string{"last", "end", "total", "limit", "size"}
 )
+
+// ownWords returns the words of a name in lower case, without those that all its list shares, such as size in SizeLarge.
+func (m *member) ownWords() []string {
+	wordsOf := func(of *member) (words []string) {
+		for _, word := range wordOfName.FindAllString(of.Name(), -1) {
+			words = append(words, strings.ToLower(strings.TrimSuffix(word, "_")))
+		}
+		return words
+	}
+	first := wordsOf(m.list.members[0])
+	return slices.DeleteFunc(wordsOf(m), func(word string) bool { return slices.Contains(first, word) })
+}
 
 // countsOthers reports whether a constant only marks the end of a list with iota.
 func (m *member) countsOthers() bool {
-	words := wordOfName.FindAllString(m.Name(), -1)
-	isNumber := len(words) > 1 && slices.ContainsFunc([]string{"num", "number"}, func(w string) bool { return strings.EqualFold(words[0], w) })
-	isEndWord := func(word string) bool { return slices.Contains(endWords, strings.ToLower(word)) }
-	seemsToEnd := m.uses&asEnd != 0 || slices.ContainsFunc(words, isEndWord)
-	isStoredOrTested := m.uses&(asValue|asTest) != 0
-	return m.endsGroup && (m.uses&asSize != 0 || isNumber || (seemsToEnd && !isStoredOrTested))
+	words := m.ownWords()
+	hasWord := func(list ...string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(list, word) })
+	}
+	isPrivate := !m.Exported() && m.list.members[0].Exported() // no caller can name it, unlike the others
+	isBound := m.uses&(asRank|asEnd) != 0
+	hasEndWord := hasWord(countingWords...) || hasWord(vagueWords...)
+	switch {
+	case !m.endsGroup:
+		return false
+	case m.uses&asSize != 0, numberName.MatchString(m.Name()):
+		return true
+	case m.uses&asValue != 0:
+		return false
+	case m.uses&asTest != 0:
+		return isPrivate && hasEndWord
+	}
+	return isPrivate || m.uses&asEnd != 0 || hasWord(countingWords...) || (hasEndWord && (isBound || !m.Exported()))
 }

@@ -1,0 +1,251 @@
+package gobuild
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"slices"
+	"strings"
+)
+
+// With const Admin = iota and a field Role int, no type tells that the field stores the list. But the code does: it
+// assigns a constant to the field or compares them, often through variables, parameters and results. This file
+// follows these connections, in both directions.
+
+// maxNesting is the greatest number of slices, maps and pointers around a label.
+const maxNesting = 4
+
+// flows connects the places that can have the same number.
+type flows struct {
+	*inspection
+	neighbors map[place][]place
+}
+
+// place is a constant, variable, field or result. A container is the same place as its elements.
+type place struct {
+	types.Object
+	isKey bool // the place has the keys or indexes of the container instead
+}
+
+func (x *inspection) findFlows() *flows {
+	f := &flows{inspection: x, neighbors: map[place][]place{}}
+	for _, file := range x.files {
+		ast.PreorderStack(file, nil, f.visit)
+	}
+	return f
+}
+
+// fieldsOf returns the fields that the labels of a list can reach, except for those with the type of the list.
+func (f *flows) fieldsOf(l *constantList) (fields []structField) {
+	var reached []place
+	seen := map[place]bool{}
+	for _, m := range l.members {
+		if m.hasIota && !m.countsOthers() {
+			reached = append(reached, place{Object: m.Const})
+		}
+	}
+	for ; len(reached) > 0; reached = reached[1:] {
+		p := reached[0]
+		if seen[p] || !p.canHaveLabel() {
+			continue
+		}
+		seen[p] = true
+		variable, _ := p.Object.(*types.Var)
+		field, isField := f.fields[variable]
+		hasTypeOfList := l.typeName != "" && strings.Contains(p.Type().String(), l.typeName)
+		if isField && !hasTypeOfList && !slices.Contains(fields, field) {
+			fields = append(fields, field)
+		}
+		reached = append(reached, f.neighbors[p]...)
+	}
+	return fields
+}
+
+func (f *flows) connect(these, those []place) {
+	for _, a := range these {
+		for _, b := range those {
+			f.neighbors[a], f.neighbors[b] = append(f.neighbors[a], b), append(f.neighbors[b], a)
+		}
+	}
+}
+
+var comparisons = []token.Token{token.EQL, token.NEQ, token.LSS, token.LEQ, token.GTR, token.GEQ, token.AND, token.AND_NOT}
+
+func (f *flows) visit(n ast.Node, stack []ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.AssignStmt:
+		for i, target := range n.Lhs {
+			if !slices.Contains(arithmetic, n.Tok) {
+				f.assign(f.placesOf(target), n.Rhs, i)
+			}
+		}
+	case *ast.ValueSpec:
+		for i, name := range n.Names {
+			f.assign(f.placesOf(name), n.Values, i)
+		}
+	case *ast.BinaryExpr:
+		if slices.Contains(comparisons, n.Op) {
+			f.connect(f.placesOf(n.X), f.placesOf(n.Y))
+		}
+	case *ast.SwitchStmt:
+		for _, clause := range n.Body.List {
+			f.connect(f.placesOf(n.Tag), f.placesOf(clause.(*ast.CaseClause).List...))
+		}
+	case *ast.RangeStmt:
+		if _, isCount := f.underlying(n.X).(*types.Basic); !isCount {
+			f.connect(f.placesOf(n.Value), f.placesOf(n.X))
+			f.connect(f.placesOf(n.Key), keysOf(f.placesOf(n.X)))
+		}
+	case *ast.IndexExpr:
+		f.connect(f.placesOf(n.Index), keysOf(f.placesOf(n.X)))
+	case *ast.CompositeLit:
+		f.fillStruct(n)
+	case *ast.CallExpr:
+		f.call(n)
+	case *ast.ReturnStmt:
+		f.giveBack(n, stack)
+	}
+	return true
+}
+
+// assign connects a target with its part of the right side of an assignment.
+func (f *flows) assign(target []place, values []ast.Expr, i int) {
+	if len(values) == 1 {
+		call, _ := values[0].(*ast.CallExpr)
+		if callee := f.ownCallee(call); callee != nil && i < callee.Results().Len() {
+			f.connect(target, placeOf(callee.Results().At(i)))
+			return
+		}
+	}
+	if i >= len(values) {
+		return
+	}
+	f.connect(target, f.placesOf(values[i]))
+	if table, isLiteral := values[i].(*ast.CompositeLit); isLiteral {
+		_, isStruct := f.underlying(table).(*types.Struct)
+		for _, element := range table.Elts {
+			if pair, hasKey := element.(*ast.KeyValueExpr); hasKey && !isStruct {
+				f.connect(keysOf(target), f.placesOf(pair.Key))
+			}
+		}
+	}
+}
+
+func (f *flows) fillStruct(literal *ast.CompositeLit) {
+	s, isStruct := f.underlying(literal).(*types.Struct)
+	for i := 0; isStruct && i < min(len(literal.Elts), s.NumFields()); i++ {
+		if pair, hasName := literal.Elts[i].(*ast.KeyValueExpr); hasName {
+			f.connect(f.placesOf(pair.Key), f.placesOf(pair.Value))
+		} else {
+			f.connect(placeOf(s.Field(i)), f.placesOf(literal.Elts[i]))
+		}
+	}
+}
+
+func (f *flows) call(call *ast.CallExpr) {
+	callee := f.ownCallee(call)
+	for i, argument := range call.Args {
+		if callee != nil && callee.Params().Len() > 0 {
+			f.connect(placeOf(callee.Params().At(min(i, callee.Params().Len()-1))), f.placesOf(argument))
+		} else if i > 0 && slices.Contains([]string{"append", "Contains", "Index"}, nameCalledBy(call)) {
+			f.connect(f.placesOf(call.Args[0]), f.placesOf(argument))
+		}
+	}
+}
+
+func (f *flows) giveBack(statement *ast.ReturnStmt, stack []ast.Node) {
+	for _, outer := range slices.Backward(stack) {
+		switch outer := outer.(type) {
+		case *ast.FuncLit:
+			return
+		case *ast.FuncDecl:
+			fn, isChecked := f.Defs[outer.Name].(*types.Func)
+			for i := 0; isChecked && i < fn.Signature().Results().Len(); i++ {
+				f.assign(placeOf(fn.Signature().Results().At(i)), statement.Results, i)
+			}
+		}
+	}
+}
+
+// ownCallee returns the signature of the function that a call runs, if the inspection has its source. call can be nil.
+func (x *inspection) ownCallee(call *ast.CallExpr) *types.Signature {
+	if call == nil {
+		return nil
+	}
+	name, _ := call.Fun.(*ast.Ident)
+	if selector, isSelector := call.Fun.(*ast.SelectorExpr); isSelector {
+		name = selector.Sel
+	}
+	if fn, isFunc := x.Uses[name].(*types.Func); isFunc && slices.Contains(x.packages, fn.Pkg()) {
+		return fn.Origin().Signature()
+	}
+	return nil
+}
+
+func (f *flows) underlying(e ast.Expr) types.Type {
+	t := f.TypeOf(e)
+	if t == nil {
+		return nil
+	}
+	if pointer, isPointer := t.Underlying().(*types.Pointer); isPointer {
+		t = pointer.Elem()
+	}
+	return t.Underlying()
+}
+
+// placesOf returns the places from which expressions take their numbers unchanged.
+func (f *flows) placesOf(list ...ast.Expr) (places []place) {
+	for _, e := range list {
+		switch e := f.withoutConversions(e).(type) {
+		case *ast.Ident:
+			places = append(places, placeOf(f.ObjectOf(e))...)
+		case *ast.SelectorExpr:
+			places = append(places, f.placesOf(e.Sel)...)
+		case *ast.StarExpr:
+			places = append(places, f.placesOf(e.X)...)
+		case *ast.IndexExpr:
+			places = append(places, f.placesOf(e.X)...)
+		case *ast.KeyValueExpr:
+			places = append(places, f.placesOf(e.Value)...)
+		case *ast.BinaryExpr:
+			if e.Op == token.OR {
+				places = append(places, f.placesOf(e.X, e.Y)...)
+			}
+		case *ast.CompositeLit:
+			if _, isStruct := f.underlying(e).(*types.Struct); !isStruct {
+				places = append(places, f.placesOf(e.Elts...)...)
+			}
+		case *ast.CallExpr:
+			if callee := f.ownCallee(e); callee != nil && callee.Results().Len() > 0 {
+				places = append(places, placeOf(callee.Results().At(0))...)
+			}
+		}
+	}
+	return places
+}
+
+func placeOf(object types.Object) []place {
+	if object == nil || object.Pkg() == nil { // iota would connect all lists
+		return nil
+	}
+	return []place{{Object: object}}
+}
+
+func keysOf(containers []place) (keys []place) {
+	for _, p := range containers {
+		keys = append(keys, place{Object: p.Object, isKey: true})
+	}
+	return keys
+}
+
+// canHaveLabel reports whether a place has integers, which includes the indexes of a container.
+func (p place) canHaveLabel() bool {
+	t := p.Type().Underlying()
+	for range maxNesting {
+		if container, hasElements := t.(interface{ Elem() types.Type }); hasElements {
+			t = container.Elem().Underlying()
+		}
+	}
+	basic, isBasic := t.(*types.Basic)
+	return p.isKey || (isBasic && basic.Info()&types.IsInteger != 0)
+}
