@@ -92,7 +92,10 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 		}
 	}
 	b.compareFields(r.Name)
-	b.IsPartial = r.Guarded && len(b.Gone) > 0
+	lost := slices.DeleteFunc(slices.Clone(b.Gone), func(name string) bool { return slices.Contains(r.Discards, name) })
+	if r.Guarded && len(lost) > 0 {
+		b.IsPartial, b.Gone = true, lost
+	}
 	for _, t := range r.Types {
 		if b.kept[t.Name] || (b.IsPartial && t.Name == r.Name) {
 			continue

@@ -20,6 +20,8 @@ type Receiver struct {
 	// Guarded asks the worker to refuse a call that would lose a stored field. A deployed program does not set it,
 	// because its deployment has compared the fields. Nor do the programs of release 0.11 and earlier.
 	Guarded bool `json:",omitempty"`
+	// Discards has the fields with the tag `farm:"-"`, which gives up the data of an earlier field with that name.
+	Discards []string `json:",omitempty"`
 }
 
 // RemovedField returns the line of a struct that gives up the data of a field.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,6 +83,37 @@ func TestCallLosesNoField(t *testing.T) {
 	trimmed := u.edited(trimmedMean)
 	expect(trimmed.run(call(trimmed, "Mean.Add", 700)), "300")
 	expect(renamed.run(call(renamed, "Mean.Add", 5)), "5")
+}
+
+func TestTagGivesUpAField(t *testing.T) {
+	tier.Gate(t)
+	u, name := use(t, shelves), "m"+tasks.NewID()
+	for i, tag := range []string{"", "`farm:\"-\"`"} {
+		edited := u.edited(meanHead + "type Mean struct{ Sum, N int; Last int " + tag + " }\n" +
+			"func (m *Mean) Add(x int) int { m.Sum += x; m.Last = x; return m.Sum }")
+		task := edited.program.Method("Mean.Add", 5)
+		task.Namespace = name
+		var sum int
+		u.must(edited.run(task).Decode(&sum))
+		if sum != 5*(i+1) {
+			t.Fatalf("call %d gives %d", i+1, sum)
+		}
+	}
+}
+
+func TestFirstDeploymentLosesNoField(t *testing.T) {
+	tier.Gate(t)
+	u, name := use(t, shelves), "m"+tasks.NewID()
+	first, renamed := u.edited(firstMean), u.edited(strings.ReplaceAll(firstMean, "Sum", "Total"))
+	task := first.program.Method("Mean.Add", 100)
+	task.Namespace = name + "-1"
+	u.must(first.run(task).Err())
+	_, err := u.Deploy(t.Context(), tasks.Deployment{Pattern: name + "-*=Mean", Program: renamed.program})
+	if !errors.Is(err, tasks.ErrConflict) || !strings.Contains(err.Error(), "add the line Sum struct{}") {
+		t.Fatalf("the deployment of a renamed field ends with %v", err)
+	}
+	_, err = u.Deploy(t.Context(), tasks.Deployment{Pattern: name + "-*=Mean", Program: first.program})
+	u.must(err)
 }
 
 func TestNewFieldReadsAsZero(t *testing.T) {

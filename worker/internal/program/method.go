@@ -247,7 +247,8 @@ func (x *execution) checkGone(r *receiver) *outcome.Failure {
 		lines = append(lines, schema.RemovedField(name))
 	}
 	const text = "%s no longer has the stored field %s: to discard its data, add the line %s. " +
-		"To rename it, keep it beside the new field, and move its value at the start of each method"
+		"To rename it, keep it beside the new field, and move its value at the start of each method. " +
+		"A struct that only needs fewer fields can have another name"
 	message := fmt.Sprintf(text, r.name, strings.Join(r.binding.Gone, ", "), strings.Join(lines, "; "))
 	return &outcome.Failure{Kind: outcome.Compile, Message: message, Advice: x.oldCodeAdvice(), Permanent: true}
 }
@@ -280,7 +281,7 @@ func (x *execution) methodNotices() (lines []string) {
 	}
 	binding := x.process.receiver.binding
 	if len(binding.Gone) > 0 && !binding.IsPartial {
-		const text = `farm: %s no longer has the field %s, but the namespace keeps the variable; "farm remove" removes it`
+		const text = `farm: %s no longer stores the field %s, but the namespace keeps the variable; "farm remove" removes it`
 		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(binding.Gone, ", ")))
 	}
 	for _, sentence := range binding.Replaced {

@@ -99,6 +99,11 @@ func (r *Receiver) declarations() schema.Receiver {
 	for _, f := range r.plan.Fields {
 		s.Fields = append(s.Fields, schema.Decl{Name: f.Name, Type: r.types.use(f.Plan)})
 	}
+	for f := range r.plan.Type.Fields() {
+		if isNeverStored(f.Tag) {
+			s.Discards = append(s.Discards, f.Name)
+		}
+	}
 	s.Interfaces = r.findInterfaces()
 	for _, d := range s.Types {
 		p := r.types.declared[d.Name]
