@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"farm/api"
 	"farm/internal/program/schema"
 	"farm/internal/run/program/deploycheck"
@@ -17,8 +19,12 @@ import (
 
 // This file checks the new versions of a deployment or rollback against the present ones, and asks the farm to switch.
 
-// searchedNamespaces is the number of names among which a wider pattern looks for namespaces that had no deployment.
-const searchedNamespaces = 1000
+const (
+	// searchedNamespaces is the number of names among which a new pattern looks for namespaces that had no deployment.
+	searchedNamespaces = 1000
+	// namespaceReaders is the number of these namespaces that the check reads at once.
+	namespaceReaders = 16
+)
 
 // service has a new version for each of its patterns.
 type service struct {
@@ -115,7 +121,8 @@ func (c *Client) replace(ctx context.Context, present []*api.Deployment, next se
 		parts = append(parts, part)
 		refusals = appendNew(refusals, verdict.Refusals)
 		warnings = appendNew(warnings, verdict.Warnings)
-		warnings = appendNew(warnings, c.uncheckedWarning(ctx, v.Pattern, present[i].GetPattern()))
+		lost, remarks := c.checkUndeployed(ctx, v, present[i].GetPattern())
+		refusals, warnings = appendNew(refusals, lost), appendNew(warnings, remarks)
 	}
 	if err := next.checkAccepted(refusals); err != nil {
 		return nil, err
@@ -210,21 +217,31 @@ func compareVersions(present *api.Deployment, next version, readers func() cargo
 	return msg, v, err
 }
 
-// uncheckedWarning returns a warning if namespaces exist before their first deployment. before is the pattern so far, or empty.
-func (c *Client) uncheckedWarning(ctx context.Context, pattern, before string) []string {
-	const unchecked = "farm has not checked whether the program reads their state, because they had no deployment"
-	if pattern == before {
-		return nil
+// checkUndeployed checks the namespaces that exist before their first deployment. before is the pattern so far, or empty.
+func (c *Client) checkUndeployed(ctx context.Context, next version, before string) (refusals, warnings []string) {
+	if next.Pattern == before {
+		return nil, nil
 	}
-	list := &api.ListNamespaces{Pattern: pattern, Limit: searchedNamespaces}
+	list := &api.ListNamespaces{Pattern: next.Pattern, Limit: searchedNamespaces}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: list}}, false)
-	for _, found := range r.GetNamespaces().GetNamespaces() {
-		if !includes(before, found.Name) {
-			return []string{fmt.Sprintf("namespaces such as %s exist already; %s", found.Name, unchecked)}
-		}
+	found := slices.DeleteFunc(r.GetNamespaces().GetNamespaces(), func(ns *api.Namespace) bool { return includes(before, ns.Name) })
+	lost := make([][]string, len(found))
+	var readers errgroup.Group
+	readers.SetLimit(namespaceReaders)
+	for i, ns := range found {
+		readers.Go(func() error {
+			shown, err := c.Namespace(ns.Name).read(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: ns.Name}}})
+			lost[i] = deploycheck.LostFields(next.description, shown.GetNamespace())
+			return err
+		})
 	}
-	if err != nil || r.GetNamespaces().GetMore() {
-		return []string{"namespaces may exist already; " + unchecked}
+	isComplete := readers.Wait() == nil && err == nil && !r.GetNamespaces().GetMore()
+	switch {
+	case !isComplete:
+		warnings = []string{"namespaces may exist already; farm could not check whether the program has the fields of all of them"}
+	case len(found) > 0:
+		const text = "namespaces such as %s exist already; farm has checked only the names of their fields, because they had no deployment"
+		warnings = []string{fmt.Sprintf(text, found[0].Name)}
 	}
-	return nil
+	return slices.Concat(lost...), warnings
 }

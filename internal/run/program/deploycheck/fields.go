@@ -195,7 +195,6 @@ func (m *matching) discard(r route, target *schema.Field) {
 
 // lose handles a field that has no place.
 func (m *matching) lose(r route) {
-	const remedyRename = "To rename it, keep it beside the new field, and move its value at the start of each method"
 	f, path := r.field(), m.path+r.String()
 	t := m.Types[f.Type]
 	isEmpty := t.Kind == schema.KindLock || (t.Kind == schema.KindStruct && len(t.Fields)+len(t.Former) == 0)

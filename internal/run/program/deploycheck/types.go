@@ -10,6 +10,7 @@ import (
 // The procedures of the manual.
 const (
 	remedyReplace = "keep the old field, add a field with the new type, and move the value at the start of each method"
+	remedyRename  = "To rename it, keep it beside the new field, and move its value at the start of each method"
 	remedyWrap    = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary, in a field with the tag `farm:\"binary\"`"
 )
 
