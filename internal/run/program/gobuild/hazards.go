@@ -1,6 +1,7 @@
 package gobuild
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"go/ast"
@@ -235,14 +236,25 @@ func (x *inspection) unstoredIn(function ast.Node, functions map[types.Object]as
 	return ""
 }
 
-// globalSetBy returns the package-level variable that an assignment sets, or one of whose elements it sets, or "".
+// globalSetBy returns the package-level variable that an assignment sets, or one of whose parts it sets, or "".
 func (x *inspection) globalSetBy(assignment *ast.AssignStmt) string {
 	for _, target := range assignment.Lhs {
-		if element, isElement := target.(*ast.IndexExpr); isElement {
-			target = element.X
+		if global := x.globalAround(target); global != "" && assignment.Tok == token.ASSIGN {
+			return global
 		}
-		name, _ := target.(*ast.Ident)
-		if v, isVariable := x.Uses[name].(*types.Var); isVariable && assignment.Tok == token.ASSIGN && v.Kind() == types.PackageVar {
+	}
+	return ""
+}
+
+// globalAround returns the package-level variable that contains a place, as in settings.Rates[0], or "".
+func (x *inspection) globalAround(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.IndexExpr:
+		return x.globalAround(e.X)
+	case *ast.SelectorExpr:
+		return cmp.Or(x.globalAround(e.X), x.globalAround(e.Sel))
+	case *ast.Ident:
+		if v, isVariable := x.Uses[e].(*types.Var); isVariable && v.Kind() == types.PackageVar {
 			return v.Name()
 		}
 	}

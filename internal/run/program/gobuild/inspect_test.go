@@ -112,6 +112,7 @@ type O struct {
 	head   *node
 }
 var table []int
+var basic plan
 var plans map[string]*plan
 func (o *O) build() { o.index = []int{1} }
 func (o *O) add() { o.money++; o.index = nil }
@@ -121,6 +122,8 @@ func (o *O) add() { o.money++; o.index = nil }
 		"o.once.Do(o.build)":                                "once: farm stores this sync.Once, but not index",
 		"o.Do(func() { o.build() })":                        "Once: farm stores this sync.Once, but not index",
 		"o.once.Do(func() { table = []int{1} })":            "once: farm stores this sync.Once, but not table",
+		"o.once.Do(func() { basic.fee = 1 })":               "once: farm stores this sync.Once, but not basic",
+		"o.once.Do(func() { o.money = basic.fee })":         "",
 		"o.tagged.Do(o.build)":                              "",
 		"o.once.Do(o.add); o.build()":                       "",
 		"o.left.once.Do(func() { o.left.list = []int{1} })": "",
