@@ -110,7 +110,7 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 func (c *Client) defaultCatchUp(ctx context.Context, name string) (CatchUp, error) {
 	old, err := c.GetSchedule(ctx, name)
 	switch {
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, ErrNotFound), errors.Is(err, ErrDenied): // the farm then says that the name is taken
 		return CatchUpOne, nil
 	case err != nil:
 		return "", err

@@ -185,7 +185,7 @@ var promises = []promise{
 			{"scheduler/query_waitreason.go", "waiting.FreeMemory, Delayed: true, Stuck: true", "waiting.FreeMemory, Delayed: true"},
 		}},
 		{"hidden-request", "the removal of an object hides its open requests", simulation{objects, "unseen"}, []edit{
-			{"scheduler/task_ties.go", "s.remarkOnEndedRequests(remover, namespace)", ""},
+			{"scheduler/namespace_timers.go", "s.remarkOnEndedRequests(remover, namespace)", ""},
 		}},
 		{"sleeping-loop", "a loop goes on waiting for memory that is free", simulation{"loop-awaits-memory.txt", "live"}, []edit{
 			{"scheduler/steps.go", "return now + second", "return 0"},
