@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/internal/chunk"
+	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
 	"farm/replica/apiconv"
@@ -23,7 +24,7 @@ import (
 )
 
 // Timers selects the timers that return with a namespace. The waiting messages of the namespace to
-// itself count as timers that are due.
+// itself, and the failed ones, count as timers that are due.
 type Timers string
 
 // Values of NamespaceOptions.Timers. Each of them gives up the replies for which the namespace waits.
@@ -161,7 +162,7 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	}
 	n.Version = record.Version
 	content.Items(n.name, 0, func(key string, value []byte, _ uint64) { n.Items[key] = value })
-	for _, t := range s.Live(n.name, "", math.MaxInt) {
+	for _, t := range slices.Concat(unrepaired(s, n.name), s.Live(n.name, "", math.MaxInt)) {
 		timer, returns := t.ForRestore(s.Shift)
 		if !returns {
 			continue
@@ -176,6 +177,22 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	slices.SortStableFunc(n.timers, func(a, b *api.RestoredTimer) int { return cmp.Compare(a.Task.At, b.Task.At) })
 	n.requests = kinds.RequestList(s.OpenRequests(n.name, func(*scheduler.TaskRecord) bool { return true }))
 	remarkOnLoop(ctx, s, n.name)
+}
+
+// unrepaired returns the failed tasks that the present content of a namespace can still get by a retry, the oldest first.
+func unrepaired(s *scheduler.State, name string) (list []*scheduler.TaskRecord) {
+	_, _ = s.FinishedFrom("", math.MaxInt, func(t *scheduler.TaskRecord) bool { // the empty position is always valid
+		if t.Namespace != name || t.State != scheduler.Failed {
+			return true
+		}
+		codes, refusal := s.Cautions(t, s.Now())
+		if refusal == "" && !slices.Contains(codes, caution.NoNamespace) {
+			list = append(list, t)
+		}
+		return true
+	})
+	slices.Reverse(list)
+	return list
 }
 
 // chooseTimers returns the timers that return to a farm. Those that are due lose their start times.
@@ -211,7 +228,7 @@ func (n *savedNamespace) askForChoice(due []*api.RestoredTimer) error {
 	if len(due) == 0 {
 		return &ChoiceError{Cause: replies, Ways: []Way{{"to give up the replies", FutureTimers}}}
 	}
-	cause := fmt.Sprintf("%s has timers that have become due since the backup, and may have fired (%s)", n.name, timerList(due))
+	cause := fmt.Sprintf("%s has timers that are due, and may have fired since the backup (%s)", n.name, timerList(due))
 	if n.requests != "" {
 		cause += "; " + replies
 	}

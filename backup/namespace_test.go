@@ -67,3 +67,36 @@ func TestRestoreNamespaceWithTimers(t *testing.T) {
 		t.Errorf("the due timer gives %+v: %v", i, err)
 	}
 }
+
+// Only the retry of a failed timer continues its series, so a restore must not drop it. Nor may the failure stay beside the
+// restored timer, because its retry would begin a second series.
+func TestRestoreNamespaceWithAFailedTimer(t *testing.T) {
+	tier.Gate(t)
+	ctx := t.Context()
+	c := connect(t, "", startNode(t, replica.Config{Data: t.TempDir()}).API())
+	plan := c.Namespace("plan")
+	const arm = `import "farm"; owed, canMail := 0, false; func Bill() { if !canMail { panic("no mail") }; owed += 10 }
+		farm.Submit(farm.Task{Namespace: "plan", Source: "Bill()", Delay: 1})`
+	_, err := c.Run(ctx, tasks.Task{ID: "arm", Namespace: "plan", Source: arm})
+	must(t, err)
+	if i, _ := c.Wait(ctx, "arm/1"); i == nil || i.State != tasks.Failed {
+		t.Fatalf("the timer is %+v", i)
+	}
+	file := save(t, c)
+	must(t, plan.Drop(ctx))
+
+	_, err = RestoreNamespace(ctx, c, bytes.NewReader(file), "plan", NamespaceOptions{})
+	if _, stops := errors.AsType[*ChoiceError](err); !stops {
+		t.Fatalf("a failed timer does not stop the restore: %v", err)
+	}
+	_, err = RestoreNamespace(ctx, c, bytes.NewReader(file), "plan", NamespaceOptions{Timers: AllTimers})
+	must(t, err)
+	_, err = plan.Exec(ctx, "canMail = true") // behind the due timer, which fails again
+	must(t, err)
+	for _, err := range c.RetryAll(ctx, tasks.Filter{Accept: []string{"no-namespace"}}) {
+		must(t, err)
+	}
+	if i, err := plan.Exec(ctx, "owed"); err != nil || string(i.Value) != "10" {
+		t.Errorf("the timer gives %+v, want 10: %v", i, err)
+	}
+}

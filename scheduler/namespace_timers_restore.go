@@ -12,13 +12,13 @@ import (
 //
 // A timer keeps its ID where it can, and that ID prevents a second copy. What the farm has under the ID decides:
 //
-//	the farm has                           the timer from the backup
-//	nothing                                is created
-//	the timer, which still waits           is left out
-//	the timer, cancelled before its start  replaces that record, so that no retry doubles it
-//	the timer, which has run               is left out, unless the client asks to run it again
+//	the farm has                     the timer from the backup
+//	nothing                          is created
+//	the timer, which still waits     is left out
+//	the timer, which has started     is left out, unless the client asks to run it again
+//	the timer, failed or cancelled   otherwise replaces that record, so that no retry doubles it
 //
-// A timer that runs again gets a new ID, because the subtasks of its first run have IDs that derive from the old one.
+// A timer that has succeeded and runs again gets a new ID, because the subtasks of its first run have IDs that derive from the old one.
 
 // RestoredTimer is a timer, or a waiting message of a namespace to itself, from a backup.
 type RestoredTimer struct {
@@ -29,11 +29,13 @@ type RestoredTimer struct {
 	By      string  // its token; counts only for an administrator
 }
 
-// ForRestore returns a live task as a timer of a backup, or false if a restore of its namespace does not bring it back.
+// ForRestore returns a task as a timer of a backup, or false if a restore of its namespace does not bring it back.
+// A failed message of the namespace to itself counts as due, because only its retry continues its series.
 // Requests and replies need their other half, and the messages of a step need that step. shift is State.Shift.
 func (t *TaskRecord) ForRestore(shift int64) (RestoredTimer, bool) {
 	needsOthers := t.Source() == source.Request || t.Source() == source.Reply || t.link() != nil
-	if !t.endsWithTimers() || t.Cancelling || needsOthers {
+	isOpen := !t.State.Final() || (t.parked() && t.isOwnMessage())
+	if !isOpen || !t.endsWithTimers() || t.Cancelling || needsOthers {
 		return RestoredTimer{}, false
 	}
 	o := &TaskOptions{}
@@ -100,8 +102,8 @@ func (b *batch) importWithTimers(c *Submit, replaced *TaskRecord, by string) Res
 	s.retention.freeID(replaced, s.moment())
 	t := s.createTask(c, nil, by)
 	for _, x := range timers {
-		if cancelled := s.Task(x.Task.ID); cancelled != nil {
-			s.discardFailed(cancelled)
+		if old := s.Task(x.Task.ID); old != nil {
+			s.discardFailed(old)
 		}
 		if x.Name != "" {
 			s.retention.ties().set(c.Namespace, x.Name, x.Task.ID)
@@ -145,12 +147,13 @@ func (b *batch) admitTimer(x *RestoredTimer, c *Submit, newID, by string) Result
 	isDue := t.Options == nil || t.Options.At == 0
 	old := s.Task(t.ID)
 	isSame := old != nil && old.Namespace == t.Namespace && old.Job == "" && old.link() == nil
+	isReplaceable := isSame && old.Source() != source.Request && old.Options.queue() == t.Options.queue()
 	switch {
 	case isSame && !old.State.Final() && (old.Cancelling || s.pending.cancellationOf(old) != nil):
 		return crowded("its cancellation has not ended yet: try again")
 	case isSame && !old.State.Final(), isSame && old.Attempt > 0 && !isDue:
 		return Result{Code: Duplicate}
-	case isSame && old.State == Cancelled && old.Attempt == 0 && old.Source() != source.Request: // it replaces that record
+	case isReplaceable && old.State != Succeeded: // it replaces that record
 	case isDue || old != nil || s.steps.hasOpenLoop(t.ID):
 		t.ID = newID
 	}
