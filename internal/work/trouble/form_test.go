@@ -121,6 +121,7 @@ func checkForm(t *testing.T, message, remedy string) {
 	if n := len(strings.Fields(words)); n > MaxWords || strings.Contains(message, "…") {
 		t.Errorf("%q has more than %d words", words, MaxWords)
 	}
+	words = strings.TrimSuffix(words, endKeptFailures)
 	if strings.Contains(message, ". ") || strings.Contains(message, "; ") {
 		t.Errorf("%q is more than one sentence", message)
 	}
@@ -222,9 +223,10 @@ func TestFailedTasks(t *testing.T) {
 }
 
 func TestKeptFailures(t *testing.T) {
-	for destination, flags := range map[string]string{"method=Mail.Send ns=mail-*": " --method 'Mail.Send' --ns 'mail-*'", "ns=*": ""} {
+	for destination, flags := range map[string]string{"method=Mail.Send ns=mail-*": " --method 'Mail.Send' --ns 'mail-*'", "ns=*": " --ns '*'", "handler=*": ""} {
 		found := Find(Facts{Limits: []*api.LimitUsage{{Name: "kept_failures", Object: destination, Used: 5, Max: 5}}})
-		if len(found) != 1 || !strings.Contains(found[0].Message, "held back") || found[0].Remedy != "See: farm task list --state failed"+flags {
+		want := `Use these flags with "farm task retry" or "farm task remove": farm task list --state failed` + flags
+		if len(found) != 1 || !strings.HasSuffix(found[0].Message, "held back") || found[0].Remedy != want {
 			t.Errorf("%s has the problems %v", destination, found)
 		}
 	}

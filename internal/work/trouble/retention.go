@@ -13,20 +13,24 @@ import (
 // keptFailureUnits has the units of the limits of kept failures, by the names of these limits.
 var keptFailureUnits = map[string]string{"kept_failures": "failed tasks", "kept_failure_bytes": "bytes of failed tasks"}
 
+// endKeptFailures is the one remedy that names a change of a selection, because only such a change lets held work go on.
+// Its command still only lists the tasks: the filter can match further failures, and farm cannot know which ones are wanted.
+const endKeptFailures = `Use these flags with "farm task retry" or "farm task remove"`
+
 // keptFailures adds a problem if a destination of messages, timers or subtasks nears its limit of failed
 // ones. The object of that limit has the conditions that select them, as in "method=Mail.Send ns=mail-*".
 func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
 	list := listFailed
 	for condition := range strings.FieldsSeq(l.Object) {
-		if flag, value, _ := strings.Cut(condition, "="); value != "*" { // several destinations share that limit
+		flag, value, _ := strings.Cut(condition, "=")
+		if value != "*" || flag == "ns" { // several destinations share that limit, and only --ns takes a pattern
 			list += fmt.Sprintf(" --%s '%s'", flag, value)
 		}
 	}
 	subject := l.Name + " of " + l.Object
 	switch {
 	case l.Used >= l.Max:
-		f.add(Limit, subject, see(list), "%s has %d %s, and its limit is %d, so work that sends more is held back until their retry or removal",
-			l.Object, l.Used, unit, l.Max)
+		f.add(Limit, subject, remedy{endKeptFailures, list}, "%s has %d %s (limit %d), so work that sends more is held back", l.Object, l.Used, unit, l.Max)
 	case Near(l.Used, l.Max):
 		f.add(Limit, subject, see(list), "%s has %d %s, and at %d farm holds back the work that sends more", l.Object, l.Used, unit, l.Max)
 	}
