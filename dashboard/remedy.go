@@ -52,7 +52,7 @@ func pageOfCommand(parts []string) string {
 	}
 	for _, part := range parts[verbEnd:] {
 		if name, value, _ := strings.Cut(part, " "); isFlag(name) {
-			page = address(page, strings.TrimPrefix(name, "--"), value)
+			page = address(page, strings.TrimPrefix(name, "--"), strings.Trim(value, "'")) // the quotes are for a shell
 		} else if parameter != "" {
 			page = address(page, parameter, part)
 		}

@@ -18,6 +18,7 @@ func TestRemedyLinksToItsListAndKeepsFlagsWhole(t *testing.T) {
 	for remedy, want := range map[string]string{
 		"See: farm task list --state failed --queue a": `<a href="tasks?state=failed&amp;queue=a"><code class="parts"><span>farm</span> ` +
 			`<span>task</span> <span>list</span> <span>--state failed</span> <span>--queue a</span></code></a>`,
+		"See: farm task list --ns 'm-*'":   `<a href="tasks?ns=m-%2A">`,
 		"See: farm job show a/b":           `<a href="job?id=a%2Fb">`,
 		"To continue: farm queue resume a": `To continue:</span> <code class="parts">`,
 		`only words name "farm status"`:    `Only words name &#34;farm status&#34;.`,
