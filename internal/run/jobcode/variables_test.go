@@ -17,6 +17,8 @@ const (
 	seeded = "var rng = rand.New(rand.NewPCG(1, 2)); "
 	lcg    = "type lcg struct{ x uint64 }; func (l *lcg) Uint64() uint64 { l.x++; return l.x }; "
 	grid   = "type grid struct{ n int; rows [][]int }; var base = &grid{rows: [][]int{{1}}}; "
+	queue  = "type queue struct{ sort.IntSlice; all []*int }; func (q *queue) Push(x any) { q.all = append(q.all, x.(*int)) }; " +
+		"func (q *queue) Pop() any { return q.all[0] }; "
 	distuv = "gonum.org/v1/gonum/stat/distuv math/rand/v2"
 )
 
@@ -75,6 +77,14 @@ var changing = []variablesCase{
 	{"sum", "math/big", `var sum = new(big.Int); func F(n int64) { sum.Add(sum, big.NewInt(n)) }`},
 	{"last", "encoding/json", `var last struct{ N int }; func F(b []byte) int { json.Unmarshal(b, &last); return last.N }`},
 	{"m", "gonum.org/v1/gonum/mat", `var m = mat.NewDense(1, 1, nil); func F() { m.RawRowView(0)[0]++ }`},
+	{"rng", "math/rand/v2", seeded + `func F(n *uint64) int { r := rng; if n != nil { r = rand.New(rand.NewPCG(1, *n)) }; return r.Int() }`},
+	{"base", "encoding/json", `var base = struct{ M map[string]int }{map[string]int{}}; func F(b []byte) { c := base; json.Unmarshal(b, &c) }`},
+	{"m", "maps", `var m = map[int][]int{1: {1}}; func F() { own := map[int][]int{}; maps.Copy(own, m); own[1][0]++ }`},
+	{"all", "slices", `var all = []*int{new(int)}; func F() { *slices.MinFunc(all, func(a, b *int) int { return *a - *b })++ }`},
+	{"root", "container/heap sort", queue + `var root int; func F() { var q queue; heap.Push(&q, &root); *heap.Pop(&q).(*int)++ }`},
+	{"q", "container/heap sort", queue + `var q queue; func F() { heap.Push(&q, new(int)) }`},
+	{"rng", "gonum.org/v1/gonum/optimize math/rand/v2", seeded +
+		`func F() { optimize.Minimize(optimize.Problem{Func: func([]float64) float64 { return rng.Float64() }}, nil, nil, nil) }`},
 	{"n", "ns/gate", `var n int; func F() bool { n++; return gate.open }`},
 	{"n", "", "//farm:cache\nvar memo = map[int]int{}\nvar n int; func F() { memo[1]++; n++ }"},
 	{"n", "", "var memo = map[int]int{} //farm:cache\nvar n int; func F() { memo[1]++; n++ }"},
@@ -118,6 +128,9 @@ var harmless = []variablesCase{
 	{"", "", lcg + `type fixed struct{}; func (*fixed) Uint64() uint64 { return 1 }; var g interface{ Uint64() uint64 } = &fixed{}; func F() uint64 { return g.Uint64() }`},
 	{"", "", `var table = []int{1}; func F(n int) int { table := []int{table[n]}; table[0]++; return table[0] }`},
 	{"", "", `var first = []int{1}; func F() { states := [][]int{first}; states = append(states, make([]int, 1)); states[1][0]++ }`},
+	{"", "encoding/json", `var base = struct{ N int; m map[int]int }{1, map[int]int{}}; func F(b []byte) { c := base; json.Unmarshal(b, &c) }`},
+	{"", "maps", `var m = map[int]int{}; func F() { own := map[int]int{}; maps.Copy(own, m); own[1]++ }`},
+	{"", "container/heap sort", queue + `var root int; func F() int { var q queue; heap.Push(&q, &root); return *heap.Pop(&q).(*int) }`},
 	{"", "ns/gate", `func F() { gate.n++ }`},
 }
 

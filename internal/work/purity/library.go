@@ -1,6 +1,8 @@
 package purity
 
 import (
+	"cmp"
+	"go/token"
 	"go/types"
 	"regexp"
 	"strings"
@@ -81,6 +83,16 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 			return a.unknownResult(c)
 		})
 		return next.under(resultStep(0))
+	case "container/heap.Push", "container/heap.Pop":
+		c.args, receiver = c.args[min(1, len(c.args)):], c.arg(0)
+		return a.invoke(a.dispatch(receiver, fn.Signature().Params().At(0).Type(), fn, 0), c)
+	case "slices.MinFunc", "slices.MaxFunc":
+		a.invoke(c.arg(1), call{site: c.site})
+		return a.load(inside(c.arg(0).targets(), elementStep), cmp.Or(c.result, types.Type(invalid)))
+	case "maps.Copy":
+		entries := a.load(inside(c.arg(1).targets(), elementStep), invalid)
+		a.store(inside(c.arg(0).targets(), elementStep), entries)
+		return nil
 	case "sort.IsSorted":
 		return nil
 	}
@@ -178,14 +190,30 @@ func (a *analysis) passToLibrary(name string, sig *types.Signature, i int, c cal
 		a.change(arg.targets())
 		for _, p := range arg.targets() {
 			p.opaque = true
+			a.change(decodedInto(p))
 		}
 	case isInterface: // as sort.Sort and io.Copy do
 		for m := range iface.Methods() {
 			a.invoke(a.dispatch(arg, t, m, 0), call{site: c.site})
 		}
-	default: // it can be a function
-		a.invoke(arg, call{site: c.site})
+	default: // it can be a function, or have functions in its fields
+		for _, r := range arg {
+			r.at = ""
+			a.invoke(value{r}, call{site: c.site})
+		}
 	}
+}
+
+// decodedInto returns the memory behind the exported fields of a place. A decoder writes into the maps, slices and pointers
+// that it finds there, which a copy of a struct shares with its original.
+func decodedInto(p place) (places []place) {
+	for _, r := range p.content.part(p.path) {
+		isData := r.to.object != nil && r.to.call == nil
+		if isData && token.IsExported(r.at) {
+			places = append(places, r.to)
+		}
+	}
+	return places
 }
 
 // hold adds content to the new objects of a result.

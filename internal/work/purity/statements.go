@@ -147,7 +147,7 @@ func (f *frame) runIf(s *ast.IfStmt) {
 		f.run(s.Body)
 	case isConstant, f.setsUnusedDefault(s):
 		f.run(s.Else)
-	case s.Else == nil && f.comparedWithNil(s.Cond, token.NEQ) != nil: // as in "if c.rows != nil { c.rows = clone(c.rows) }"
+	case s.Else == nil && f.testsSharedMemory(s.Cond): // as in "if c.rows != nil { c.rows = clone(c.rows) }"
 		f.run(s.Body)
 	default:
 		f.oneOf(func() { f.run(s.Body) }, func() { f.run(s.Else) })
@@ -160,6 +160,11 @@ func (f *frame) comparedWithNil(condition ast.Expr, op token.Token) ast.Expr {
 		return b.X
 	}
 	return nil
+}
+
+// testsSharedMemory reports whether a condition is "x != nil", where x can refer to a package variable.
+func (f *frame) testsSharedMemory(condition ast.Expr) bool {
+	return slices.ContainsFunc(f.eval(f.comparedWithNil(condition, token.NEQ)), reference.isShared)
 }
 
 // setsUnusedDefault reports whether a statement is like "if r == nil { r = shared }", and the code has given r a value.
