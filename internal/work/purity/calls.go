@@ -30,15 +30,15 @@ type visit struct {
 const (
 	// maxVisits limits the repetitions of one visit.
 	maxVisits = 16
-	// maxStatements is the number of statements after which the analysis reads each function only once more.
-	maxStatements = 30_000
+	// maxSteps is the number of steps after which the analysis reads each function only once more.
+	maxSteps = 30_000
 	// maxEmbedding limits the interfaces through which one call finds its method. Such a chain can be a cycle.
 	maxEmbedding = 4
 )
 
 func (a *analysis) mayVisit(v visit) bool {
 	limit := maxVisits
-	if a.statements > maxStatements {
+	if a.steps > maxSteps {
 		v.site, limit = nil, 1
 	}
 	a.visits[v]++
@@ -54,6 +54,7 @@ func (a *analysis) newFunction(kept value, run func(call) value) value {
 
 // invoke calls each function that a value can be.
 func (a *analysis) invoke(functions value, c call) (result value) {
+	a.steps += len(functions)
 	var branches []func()
 	for _, p := range functions.targets() {
 		if p.call != nil {

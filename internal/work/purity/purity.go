@@ -44,14 +44,14 @@ type analysis struct {
 	variables map[*types.Var]*object   // of packages, including those of libraries
 	watched   map[*types.Var]bool      // the user's package variables without the mark
 
-	statements int                   // number of those that have run
-	objects    int                   // number of objects so far
-	branch     *branch               // the innermost one that runs, or nil
-	visits     map[visit]int         // see maxVisits
-	active     map[visit]bool        // calls that have not returned
-	current    string                // name of the function that runs
-	once       bool                  // the code runs once in a process, so its writes are no changes
-	changed    map[*types.Var]string // the function that has first changed each variable
+	steps   int                   // number of the statements so far, and of the possible targets of calls
+	objects int                   // number of objects so far
+	branch  *branch               // the innermost one that runs, or nil
+	visits  map[visit]int         // see maxVisits
+	active  map[visit]bool        // calls that have not returned
+	current string                // name of the function that runs
+	once    bool                  // the code runs once in a process, so its writes are no changes
+	changed map[*types.Var]string // the function that has first changed each variable
 }
 
 // Check returns the refusal of a function that changes package variables, or nil.
@@ -101,7 +101,7 @@ func (p Program) changes(function types.Object) map[*types.Var]string {
 	for _, pkg := range p.Packages {
 		a.initialize(pkg)
 	}
-	a.once, a.statements = false, 0
+	a.once, a.steps = false, 0
 	clear(a.visits)
 	var inputs []value
 	for parameter := range fn.Signature().Params().Variables() {

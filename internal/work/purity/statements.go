@@ -52,7 +52,7 @@ func (f *frame) runAll(list []ast.Stmt) {
 
 // run interprets a statement, which can be nil. It ignores jumps, so it also runs the code that they skip.
 func (f *frame) run(s ast.Stmt) {
-	f.statements++
+	f.steps++
 	switch s := s.(type) {
 	case *ast.BlockStmt:
 		f.runAll(s.List)
