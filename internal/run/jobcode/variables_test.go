@@ -128,9 +128,10 @@ var harmless = []variablesCase{
 	{"", "", lcg + `type fixed struct{}; func (*fixed) Uint64() uint64 { return 1 }; var g interface{ Uint64() uint64 } = &fixed{}; func F() uint64 { return g.Uint64() }`},
 	{"", "", `var table = []int{1}; func F(n int) int { table := []int{table[n]}; table[0]++; return table[0] }`},
 	{"", "", `var first = []int{1}; func F() { states := [][]int{first}; states = append(states, make([]int, 1)); states[1][0]++ }`},
-	{"", "encoding/json", `var base = struct{ N int; m map[int]int }{1, map[int]int{}}; func F(b []byte) { c := base; json.Unmarshal(b, &c) }`},
+	{"", "encoding/json time", `var base = struct{ At time.Time; m map[int]int }{time.Now(), map[int]int{}}; func F(b []byte) { c := base; json.Unmarshal(b, &c) }`},
 	{"", "maps", `var m = map[int]int{}; func F() { own := map[int]int{}; maps.Copy(own, m); own[1]++ }`},
 	{"", "container/heap sort", queue + `var root int; func F() int { var q queue; heap.Push(&q, &root); return *heap.Pop(&q).(*int) }`},
+	{"", "slices", `var xs = []int{1}; func F() { own := xs; if len(own) > 0 { own = slices.Clone(own) }; clear(own) }`},
 	{"", "ns/gate", `func F() { gate.n++ }`},
 }
 

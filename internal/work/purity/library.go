@@ -2,7 +2,7 @@ package purity
 
 import (
 	"cmp"
-	"go/token"
+	"go/ast"
 	"go/types"
 	"regexp"
 	"strings"
@@ -42,6 +42,11 @@ var (
 	decodes = pattern(`.*\.(Unmarshal|Decode|\w*[sS]can(f|ln)?)`, `encoding/binary\.Read`)
 	// sharesArguments matches the functions whose result refers to the memory of their arguments.
 	sharesArguments = pattern(`slices\.(Clip|Grow)`, gonum+`mat\.New\w*Dense`)
+
+	// drawsGlobally matches the functions that use the generator which rand.Seed sets.
+	drawsGlobally = pattern(`math/rand\.(Int\w*|Uint\d+|\w*Float\d+|Perm|Shuffle|Read)`)
+	// hasUnexportedStep matches the path of a place that a decoder does not reach.
+	hasUnexportedStep = pattern(`(.*/)?[a-z_].*`)
 )
 
 const gonum = `gonum\.org/v1/gonum/`
@@ -93,8 +98,13 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 		entries := a.load(inside(c.arg(1).targets(), elementStep), invalid)
 		a.store(inside(c.arg(0).targets(), elementStep), entries)
 		return nil
+	case "math/rand.Seed":
+		a.seed(fn.Pkg(), c)
 	case "sort.IsSorted":
 		return nil
+	}
+	if drawsGlobally(name) {
+		a.change(a.seeded)
 	}
 	result := a.unknownResult(c)
 	for i := range min(fn.Signature().Params().Len(), len(c.args)) {
@@ -104,6 +114,18 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 		a.useReceiver(name, fn, receiver, c, result)
 	}
 	return result
+}
+
+// seed is rand.Seed. After a constant seed at the start, each process draws the same numbers. A seed from the clock, or one in
+// each call, does no such harm.
+func (a *analysis) seed(rand *types.Package, c call) {
+	a.seeded = nil
+	x, ok := c.site.(*ast.CallExpr)
+	isConstant := ok && len(x.Args) == 1 && a.Info.Types[x.Args[0]].Value != nil
+	if a.CanSeed && a.once && isConstant {
+		v := types.NewVar(0, rand, "globalRand (which rand.Seed sets)", invalid)
+		a.watched[v], a.seeded = true, []place{{object: &object{owner: v}}}
+	}
 }
 
 // callOnce calls the function that package sync gets. isShared means that only one call in the process runs it.
@@ -209,7 +231,7 @@ func (a *analysis) passToLibrary(name string, sig *types.Signature, i int, c cal
 func decodedInto(p place) (places []place) {
 	for _, r := range p.content.part(p.path) {
 		isData := r.to.object != nil && r.to.call == nil
-		if isData && token.IsExported(r.at) {
+		if isData && !hasUnexportedStep(r.at) {
 			places = append(places, r.to)
 		}
 	}

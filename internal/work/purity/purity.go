@@ -26,6 +26,7 @@ type Program struct {
 	Info     *types.Info // with Types, Defs, Uses, Selections and Implicits for all packages
 	Packages []Package   // in the order of initialization; the last one declares the function
 	Stored   bool        // the variables have values that the source does not show, as in a namespace
+	CanSeed  bool        // the code imports math/rand, and is for a Go before 1.24, in which rand.Seed has an effect
 }
 
 // Package is a package of a Program.
@@ -51,6 +52,7 @@ type analysis struct {
 	active  map[visit]bool        // calls that have not returned
 	current string                // name of the function that runs
 	once    bool                  // the code runs once in a process, so its writes are no changes
+	seeded  []place               // the generator of math/rand, if it has a constant seed from the start of the process
 	changed map[*types.Var]string // the function that has first changed each variable
 }
 
@@ -58,10 +60,12 @@ type analysis struct {
 func (p Program) Check(function string) *api.Finding {
 	main := p.Packages[len(p.Packages)-1].Types
 	var names []string
+	imports := main.Imports()
 	for v, in := range p.changes(main.Scope().Lookup(function)) {
 		name := v.Name()
 		if v.Pkg() != main {
 			name = v.Pkg().Name() + "." + name
+			imports = slices.Concat(imports, v.Pkg().Imports(), []*types.Package{v.Pkg()})
 		}
 		if in != function {
 			name += " (in " + in + ")"
@@ -76,7 +80,7 @@ func (p Program) Check(function string) *api.Finding {
 	if len(names) > 1 {
 		noun = "variables"
 	}
-	if slices.ContainsFunc(main.Imports(), func(i *types.Package) bool { return i.Path() == "math/rand" }) {
+	if slices.ContainsFunc(imports, func(i *types.Package) bool { return i.Path() == "math/rand" }) {
 		source = "rand.NewSource(int64(n))"
 	}
 	const text = "%s changes the package %s %s, so its results would depend on how farm divides the inputs. " +
@@ -94,7 +98,7 @@ func (p Program) changes(function types.Object) map[*types.Var]string {
 		a.declare(pkg)
 	}
 	fn, ok := function.(*types.Func)
-	if !ok || len(a.watched) == 0 {
+	if !ok || (len(a.watched) == 0 && !p.CanSeed) {
 		return nil
 	}
 	a.once = true

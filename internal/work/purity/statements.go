@@ -162,9 +162,16 @@ func (f *frame) comparedWithNil(condition ast.Expr, op token.Token) ast.Expr {
 	return nil
 }
 
-// testsSharedMemory reports whether a condition is "x != nil", where x can refer to a package variable.
+// testsSharedMemory reports whether a condition is "x != nil" or "len(x) > 0", where x can refer to a package variable.
 func (f *frame) testsSharedMemory(condition ast.Expr) bool {
-	return slices.ContainsFunc(f.eval(f.comparedWithNil(condition, token.NEQ)), reference.isShared)
+	x := f.comparedWithNil(condition, token.NEQ)
+	for n := range ast.Preorder(condition) {
+		c, ok := n.(*ast.CallExpr)
+		if ok && len(c.Args) == 1 && types.ExprString(condition) == "len("+types.ExprString(c.Args[0])+") > 0" {
+			x = c.Args[0]
+		}
+	}
+	return slices.ContainsFunc(f.eval(x), reference.isShared)
 }
 
 // setsUnusedDefault reports whether a statement is like "if r == nil { r = shared }", and the code has given r a value.

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"go/version"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,8 +22,14 @@ var statefulPackages = []string{"hash", "io", "iter", "math/rand", "math/rand/v2
 // user's module, and only the declarations of their imports.
 func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding, error) {
 	own, err := p.withOwnImports(ctx, nil, p.Source, map[string]bool{p.Path: true})
-	if err != nil || !slices.ContainsFunc(own, (*Source).hasVariables) {
+	if err != nil {
 		return nil, err
+	}
+	importsRand := func(s *Source) bool { return slices.Contains(importPaths(s.Files...), "math/rand") }
+	isOld := p.listed.Module != nil && version.Compare(p.moduleVersion(), noSeedSince) < 0
+	canSeed := isOld && slices.ContainsFunc(own, importsRand)
+	if !canSeed && !slices.ContainsFunc(own, (*Source).hasVariables) {
+		return nil, nil
 	}
 	paths := append([]string{p.runtimePath}, statefulPackages...)
 	for _, s := range own {
@@ -40,7 +47,7 @@ func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding
 		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
 		Selections: map[*ast.SelectorExpr]*types.Selection{}, Implicits: map[ast.Node]types.Object{},
 	}
-	program := purity.Program{Info: info}
+	program := purity.Program{Info: info, CanSeed: canSeed}
 	for _, s := range own {
 		info.InitOrder = nil // the checker would overwrite that of the previous package
 		imports.checked[s.Path] = imports.check(s.Path, s, info)

@@ -46,3 +46,27 @@ func Broken(n int) (int, int) { a, b := Square(); copy(); struct{}{1}.x++; retur
 		}
 	}
 }
+
+// Since Go 1.24, rand.Seed does nothing.
+func TestCheckVariablesAfterSeed(t *testing.T) {
+	for _, c := range []struct {
+		version, atStart, inCall string
+		refused                  bool
+	}{
+		{version: "1.22", atStart: "rand.Seed(42)", refused: true},
+		{version: "1.24", atStart: "rand.Seed(42)"},
+		{version: "1.22", atStart: "rand.Seed(time.Now().UnixNano())"},
+		{version: "1.22", atStart: "rand.Seed(42)", inCall: "rand.Seed(n)"},
+	} {
+		dir := t.TempDir()
+		tree{"go.mod": "module lab\n\ngo " + c.version + "\n", "lab.go": `package main
+import ("math/rand"; "time")
+func init() { ` + c.atStart + ` }
+func Draw(n int64) time.Duration { ` + c.inCall + `; return time.Duration(rand.Int63()) }
+`}.write(t, dir)
+		refusal, err := load(t, dir).CheckVariables(t.Context(), "Draw")
+		if err != nil || strings.Contains(refusal.GetMessage(), "rand.NewSource") != c.refused {
+			t.Errorf("%+v: got %v, %v", c, refusal, err)
+		}
+	}
+}
