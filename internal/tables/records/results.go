@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"farm/internal/base/text/jsonfields"
 )
 
 // FoldKeys matches the keys of results with the fields of a fold's parameter, by the rules for the keys of inputs. Unlike
@@ -94,7 +96,7 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 		if t.similarField(name) == nil { // such as _id beside ID
 			fields[i] = nil
 		}
-		if why := t.unsettable(name); fields[i] == nil && why != "" {
+		if why := t.unsettable(t.privateName(name)); fields[i] == nil && why != "" {
 			return nil, fmt.Errorf("the result has the key %s for %s, but %s", quote(name), t.Name, why)
 		}
 		if fields[i] == nil {
@@ -108,6 +110,16 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 	}
 	k.last[declared] = assignment{slices.Clone(keys), fields}
 	return fields, nil
+}
+
+// privateName returns the unexported field that has the words of a key, as numReads has those of num_reads, or else the key.
+func (t *Type) privateName(key string) string {
+	for _, name := range t.Private {
+		if jsonfields.HaveSameWords(name, key) {
+			return name
+		}
+	}
+	return key
 }
 
 // unfilled returns the name of a field that needs a key and is not among the filled ones, or "".

@@ -22,6 +22,7 @@ func TestFoldKeys(t *testing.T) {
 		{"[]struct{ In struct{ Names []string } }", `[{"in":{"names":[]}},{"in":{"files":[]}}]`, "", "field Names"},
 		{"struct{ ID int }", `{"_id":1}`, "", "field ID"},
 		{"struct{ Files, reads int }", `{"files":1,"reads":2}`, "", "not exported"},
+		{"struct{ Files, numReads int }", `{"files":1,"num_reads":2}`, "", "not exported"},
 		{"struct{ total int }", `{"reads":2}`, "", "not exported"},
 	} {
 		function, err := types.Eval(token.NewFileSet(), nil, token.NoPos, "(func("+c.parameters+"))(nil)")
