@@ -101,14 +101,19 @@ func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 	})
 }
 
-// isOwnPackage is isUsersPackage that also works in the executable of a test, which lists only its main module.
+// isOwnPackage reports whether the user can edit a package: it belongs to the main module, to the workspace, or to a module that
+// go.mod replaces by a folder. The executable of a test lists only its main module.
 func isOwnPackage(pkg string) bool {
 	modules := linkedModules()
 	host, _, _ := strings.Cut(pkg, "/")
 	if len(modules) == 1 && modules[0].Path != "" && strings.Contains(host, ".") {
 		return strings.HasPrefix(strings.TrimSuffix(pkg, "_test")+"/", modules[0].Path+"/")
 	}
-	return isUsersPackage(pkg)
+	if library := libraryOf(pkg); library != nil {
+		isFarm := library == libraryOf(reflect.TypeFor[Mode]().PkgPath())
+		return library.Replace != nil && library.Replace.Version == inFolder && !isFarm
+	}
+	return !codec.IsStdPackage(pkg)
 }
 
 // hasData reports whether a value is neither zero nor an empty list or map.

@@ -18,6 +18,9 @@ var linkedModules = sync.OnceValue(func() []*debug.Module {
 	return append([]*debug.Module{&build.Main}, build.Deps...)
 })
 
+// inFolder is the version of a module whose source is in a local folder.
+const inFolder = "(devel)"
+
 // libraryOf returns the module of a package. It returns nil for the user's modules and for the standard library.
 func libraryOf(pkg string) (found *debug.Module) {
 	for _, m := range linkedModules() {
@@ -26,8 +29,7 @@ func libraryOf(pkg string) (found *debug.Module) {
 			found = m
 		}
 	}
-	const inWorkspace = "(devel)"
-	if found == nil || found == linkedModules()[0] || found.Version == inWorkspace {
+	if found == nil || found == linkedModules()[0] || found.Version == inFolder {
 		return nil
 	}
 	return found
