@@ -73,6 +73,10 @@ days := []Day{{2024, 2}}`).check(t, 0, "", "")
 	if r := run("", "set", "s", "words", `{"a":null}`); r.code == 0 {
 		t.Errorf("an object became a list: %+v", r)
 	}
+	run("", "exec", "s", "var list []P").check(t, 0, "", "")
+	if r := run(`[{"nam":"y","N":1}]`, "set", "s", "list", "-"); r.code != 2 || !strings.Contains(r.err, "--in -") {
+		t.Errorf("a misspelt name in a pipe: %+v", r)
+	}
 	run("", "set", "s", "words", "null").check(t, 0, "", "")
 	run("", "get", "s", "words").check(t, 0, "null\n", "")
 	if r := run("", "set", "s", "p", `{"nam":"y"}`); r.code == 0 || !strings.Contains(r.err, `no field "nam"`) {

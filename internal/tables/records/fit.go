@@ -276,10 +276,11 @@ func (f *fitter) noteFirstKeys(value []byte, t *Type) {
 			f.noteFirstKeys(first, t.Elem)
 		}
 	}
-	if t.Kind != Struct || t.Tuple || value[0] != '{' || f.hasPrivateKey(value, t) {
+	if t.Kind != Struct || t.Tuple || value[0] != '{' {
 		return
 	}
 	keys, _ := keysOf(value)
+	keys = slices.DeleteFunc(keys, func(key string) bool { return f.fillsPrivate(t, key) })
 	if advice := t.keyAdvice(keys); advice != "" {
 		f.r.note("%s has a key that fits no field of %s%s", f.subject(), t.Name, advice)
 	}

@@ -3,6 +3,7 @@ package ns
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -25,7 +26,7 @@ func (a *actions) setCommand() *cli.Command {
 	return &cli.Command{
 		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON\nfarm set [flags] --in FILE NS KEY",
 		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the JSON that farm get prints. " +
-			"farm refuses a key that has no place, except in a file or in a list from standard input. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
+			"farm refuses a key that has no place, except in a file of --in, a table or JSON Lines. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
 			&cli.BoolFlag{Name: "strict", Usage: "also refuse the columns and keys of a file that the type of the variable does not have"},
@@ -61,8 +62,13 @@ func (a *actions) setCommand() *cli.Command {
 				if err := value.ReadFiles(c.Context); err != nil {
 					return err
 				}
-				isData := c.IsSet("in") || (args[2] == records.Stdin && datafile.ElementType(typ) != nil)
-				return a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value, isData)
+				isPiped := !c.IsSet("in") && args[2] == records.Stdin
+				isData := c.IsSet("in") || (isPiped && value.HasRecords)
+				err := a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value, isData)
+				if isPiped && !isData && !value.Strict && errors.Is(err, tasks.ErrInvalid) {
+					return fmt.Errorf("%w\nTo ignore the further keys of a data file, use farm set --in - NS KEY", err)
+				}
+				return err
 			})
 		},
 	}

@@ -20,6 +20,8 @@ type Value struct {
 	Reader
 	JSON     json.RawMessage // nil until the value is read
 	MaxBytes int             // of the JSON of all records
+	// HasRecords reports whether ReadFiles has joined rows or lines to a list, instead of reading one JSON value.
+	HasRecords bool
 
 	mapType *records.Type // of a variable that is a map
 
@@ -88,7 +90,7 @@ func (v *Value) ReadFiles(ctx context.Context) error {
 	jsonIsList := len(list) > 1 || isElement
 	switch {
 	case v.isList, v.SawTable, v.isText && textIsList, v.isJSON && jsonIsList:
-		v.JSON = Array(list)
+		v.JSON, v.HasRecords = Array(list), true
 	case len(list) != 1:
 		return usage.Errorf("the input has %d JSON values, not one; --format jsonl makes a list of them", len(list))
 	default:
