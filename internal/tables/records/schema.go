@@ -59,6 +59,9 @@ const (
 // SchemaOf returns the schema of a Go type.
 func SchemaOf(t types.Type) *Schema { return new(schemaMaker).schema(t) }
 
+// VariableSchemaOf is SchemaOf for the JSON of a variable, which also has the unexported fields of the user's types.
+func VariableSchemaOf(t types.Type) *Schema { return (&schemaMaker{unexported: true}).schema(t) }
+
 // ResultSchema returns the schema of a function's results, or nil if it returns no value.
 func ResultSchema(sig *types.Signature) *Schema {
 	results := jsonfit.Values(sig)
@@ -96,6 +99,8 @@ func isErrorType(t types.Type) bool { return types.Identical(t, types.Universe.L
 type schemaMaker struct {
 	open   []types.Type // the types around the current one
 	fields int          // number of fields so far
+
+	unexported bool // see VariableSchemaOf
 }
 
 func (m *schemaMaker) schema(t types.Type) *Schema {
@@ -203,7 +208,7 @@ func keySchema(key types.Type) *Schema {
 }
 
 func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
-	written := writtenFields(s)
+	written := writtenFields(s, m.unexported)
 	if m.fields+len(written) > maxSchemaFields {
 		return &Schema{Kind: Other}
 	}
@@ -232,9 +237,17 @@ type writtenField struct {
 }
 
 // writtenFields returns the fields of a struct and of those that it embeds.
-func writtenFields(s *types.Struct) (all []*writtenField) {
-	for _, f := range jsonfields.OfChecked(s) {
-		if f.Fate == jsonfields.Shown {
+func writtenFields(s *types.Struct, unexported bool) (all []*writtenField) {
+	fields := jsonfields.OfChecked(s)
+	for _, f := range fields {
+		isRival := func(other jsonfields.Field[types.Type]) bool {
+			return other.Fate == jsonfields.Shown && strings.EqualFold(other.Key, f.Name)
+		}
+		isTaken := func() bool {
+			return slices.ContainsFunc(fields, isRival) || slices.ContainsFunc(all, func(w *writtenField) bool { return strings.EqualFold(w.name, f.Name) })
+		}
+		isAdded := unexported && f.Fate == jsonfields.Unexported && isUsersData(jsonfields.Vars(s, f.Path)[len(f.Path)-1]) && !isTaken()
+		if f.Fate == jsonfields.Shown || isAdded {
 			all = append(all, &writtenField{
 				name: f.Key, typ: f.Type, pointers: pointersTo(s, f.Path), omitEmpty: f.OmitEmpty, omitZero: f.OmitZero,
 				quoted: f.Quoted && methodOf(f.Type, "MarshalJSON", true) == nil,
@@ -242,6 +255,16 @@ func writtenFields(s *types.Struct) (all []*writtenField) {
 		}
 	}
 	return all
+}
+
+// isUsersData reports whether the user has declared a field, and whether it is more than a lock, a function or a channel.
+func isUsersData(field *types.Var) bool {
+	switch field.Type().Underlying().(type) {
+	case *types.Signature, *types.Chan:
+		return false
+	}
+	isLock := strings.HasPrefix(strings.TrimPrefix(types.TypeString(field.Type(), nil), "*"), "sync.")
+	return field.Name() != "_" && field.Pkg().Name() == "main" && !isLock
 }
 
 // fieldIndex returns the position of the field that encoding/json takes for a key, or -1.

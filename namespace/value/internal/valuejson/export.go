@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"go/token"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
 )
@@ -32,6 +34,8 @@ type ExportOptions struct {
 type Exported struct {
 	JSON   json.RawMessage // nil if it needs a JSON method
 	Losses []Loss          // of JSON
+	// HasUnexported reports whether JSON has the unexported fields, as that of a variable does.
+	HasUnexported bool
 
 	// NeedsCell means that only a cell can write some part of the value.
 	NeedsCell  bool
@@ -70,6 +74,7 @@ const maxLossPlaces = 100
 // Export returns one root of a unit as JSON for a data file, and its losses. It writes the JSON like a result,
 // with these differences:
 //
+//   - It has the unexported fields of the user's types, unless the value then has a cycle or needs a cell.
 //   - A matrix of gonum appears as in Display.
 //   - Text that is not valid UTF-8 is a loss, and no error.
 //   - Inside interfaces, fields have the names of their columns, and the rows of a table have the zeros that tags omit.
@@ -77,7 +82,14 @@ const maxLossPlaces = 100
 //
 // The error is a *codec.CycleError, a *codec.LimitError or a *codec.CorruptError.
 func Export(data []byte, index int, opt ExportOptions) (Exported, error) {
-	limits := MarshalOptions{Methods: opt.Methods, Result: true}.withDefaults()
+	if whole, err := export(data, index, opt, true); err == nil && !whole.NeedsCell {
+		return whole, nil
+	}
+	return export(data, index, opt, false)
+}
+
+func export(data []byte, index int, opt ExportOptions, unexported bool) (Exported, error) {
+	limits := MarshalOptions{Methods: opt.Methods, Result: true, Unexported: unexported}.withDefaults()
 	w := &Writer{Options: limits, export: newExporter(opt)}
 	j, err := w.write(data, index)
 	if _, large := errors.AsType[*codec.LimitError](err); large || errors.Is(err, errMaybeCycle) {
@@ -91,7 +103,8 @@ func Export(data []byte, index int, opt ExportOptions) (Exported, error) {
 	if e.needsJSONMethod {
 		j = nil
 	}
-	return Exported{JSON: j, Losses: e.own.list, NeedsCell: e.needsJSONMethod || e.needsError, CellLosses: e.ofCell.list}, nil
+	needsCell := e.needsJSONMethod || e.needsError
+	return Exported{JSON: j, Losses: e.own.list, HasUnexported: unexported, NeedsCell: needsCell, CellLosses: e.ofCell.list}, nil
 }
 
 // exporter is the state that a Writer has for Export.
@@ -202,8 +215,14 @@ func (e *exporter) atKey(key string, isRepeated bool) {
 // exportedType caches the properties of a type.
 type exportedType struct {
 	hasText bool
-	lost    []Loss            // the fields that Display shows and JSON lacks
+	lost    []lostField       // the fields that Display shows and JSON lacks
 	columns map[string]string // for the fields whose columns have another name than they have in JSON
+}
+
+// lostField is a field that JSON lacks. That is a loss if it has data.
+type lostField struct {
+	Field[int]
+	loss Loss
 }
 
 func (w *Writer) exportedType(t int) *exportedType {
@@ -217,20 +236,25 @@ func (w *Writer) exportedType(t int) *exportedType {
 	if d.Kind != codec.Struct {
 		return x
 	}
-	written := Fields(t, w.Shape)
+	var written []Field[int]
+	for _, f := range w.typeInfo(t).fields {
+		written = append(written, f.Field)
+	}
 	x.columns = w.columnNames(t, written)
 	for _, f := range w.withPrivateFields(t, slices.Clone(written)) {
 		if slices.ContainsFunc(written, func(other Field[int]) bool { return other.Name == f.Name }) {
 			continue
 		}
-		switch field := w.fieldAt(t, f.Path); {
+		field, kind := w.fieldAt(t, f.Path), LostSameName
+		switch {
+		case w.Descs[w.pointee(f.Type)].Pkg == "sync", jsonfields.IsSkipped(reflect.StructTag(field.Tag)):
+			continue
 		case !token.IsExported(field.Name):
-			x.lost = append(x.lost, Loss{LostPrivate, field.Name})
+			kind = LostPrivate
 		case field.Embedded && hasDisplay(&w.Descs[w.pointee(field.Type)]):
-			x.lost = append(x.lost, Loss{LostEmbedded, field.Name})
-		default:
-			x.lost = append(x.lost, Loss{LostSameName, field.Name})
+			kind = LostEmbedded
 		}
+		x.lost = append(x.lost, lostField{f, Loss{kind, field.Name}})
 	}
 	return x
 }
@@ -301,16 +325,21 @@ func (w *Writer) exportValue(t int, addressable bool) bool {
 	default:
 		e.lose(LostText, "")
 	}
-	for _, field := range x.lost {
-		e.lose(field.Kind, field.Place)
+	begin := w.Offset
+	for _, f := range x.lost {
+		isEmpty := !w.SeekField(t, begin, f.Path) || w.ReadsZero(f.Type, false)
+		if f.loss.Kind != LostPrivate || !isEmpty {
+			e.lose(f.loss.Kind, f.loss.Place)
+		}
 	}
+	w.Offset = begin
 	return false
 }
 
 // hasOwnForm reports whether the JSON of a result has something else for a value than its fields or its basic value.
 func (w *Writer) hasOwnForm(t int, addressable bool) bool {
 	d, info := &w.Descs[t], w.typeInfo(t)
-	isEmptied := (d.Kind == codec.Struct || d.Kind == codec.Opaque) && len(info.fields) == 0
+	isEmptied := (d.Kind == codec.Struct || d.Kind == codec.Opaque) && !info.hasExported
 	addressable = addressable || isEmptied
 	switch {
 	case info.special:

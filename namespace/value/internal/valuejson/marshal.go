@@ -750,6 +750,7 @@ type jsonTypeInfo struct {
 	special bool            // encoding/json calls its methods or treats it specially
 	fields  []jsonFieldInfo // fields of a struct
 
+	hasExported     bool // encoding/json writes some field
 	hasRecordedGaps bool
 }
 
@@ -784,6 +785,7 @@ func (w *Writer) typeInfo(t int) *jsonTypeInfo {
 		return dt
 	}
 	fields := Fields(t, w.Shape)
+	dt.hasExported = len(fields) > 0
 	switch {
 	case w.display:
 		fields = w.withPrivateFields(t, fields)

@@ -37,7 +37,7 @@ func (w *Writer) checkText(text []byte) []byte {
 func (w *Writer) emptiedValue(t int) bool {
 	d, begin := &w.Descs[t], w.Offset
 	switch {
-	case d.Kind != codec.Opaque && d.Kind != codec.Struct, len(w.typeInfo(t).fields) > 0:
+	case d.Kind != codec.Opaque && d.Kind != codec.Struct, w.typeInfo(t).hasExported:
 		return false
 	case w.specialValue(t, true):
 	case d.Kind == codec.Opaque && isBuilder(d):

@@ -271,13 +271,23 @@ func TestUserExpressions(t *testing.T) {
 func TestRefusalsAndTheirAdvice(t *testing.T) {
 	tier.Gate(t)
 	c := open(t)
-	c.run("type point struct{ X, y int }\nfactor, xs, points := 10, []int{1, 2, 3, 4}, []point{{1, 2}}")
+	c.run(`import ("net/url"; "sync")
+type point struct{ mu sync.Mutex; X, y int; link url.URL; scale func(int) int }
+factor, xs, points := 10, []int{1, 2, 3, 4}, []struct{ X, y int }{{1, 2}}
+linked := []point{{X: 1, y: 2}}`)
+	c.run("%save points points.csv\n%save linked linked.csv")
+	for file, want := range map[string]string{"points.csv": "X,y\n1,2\n", "linked.csv": "X,y,link\n1,2,"} {
+		if got := must(os.ReadFile(filepath.Join(c.dir, file)))(t); !strings.HasPrefix(string(got), want) {
+			t.Errorf("%s has %q, want %q", file, got, want)
+		}
+	}
+	c.run(`linked[0].link.User = url.User("ann")`)
 	c.write("points.csv", "old")
-	c.fails("%save points points.csv", "lacks y", "%save --lossy")
+	c.fails("%save linked points.csv", "lacks link.User.username", "%save --lossy")
 	if got := must(os.ReadFile(filepath.Join(c.dir, "points.csv")))(t); string(got) != "old" {
 		t.Errorf("the refused file has %q", got)
 	}
-	c.run("%save --lossy points points.csv", "lacks y")
+	c.run("%save --lossy linked points.csv", "lacks link.User.username")
 
 	c.fails("%push factor xs", `"%push factor" and "%push xs"`, `"%%px xs"`)
 	c.run("%push factor\n%push xs")

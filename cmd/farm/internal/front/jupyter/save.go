@@ -43,16 +43,16 @@ func (r *run) save(s step) error {
 	if rowPerKey && !isTableOfMap {
 		return usage.Errorf("--row-per-key needs a map and the name of a table, such as %s.csv", name)
 	}
-	whole, losses, err := r.export(declared, name, value.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
+	exported, err := r.export(declared, name, value.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
 	if err != nil {
 		return err
 	}
-	if lacking := describeLosses(losses, dataLosses); len(lacking) > 0 && !s.options.lossy {
+	if lacking := describeLosses(exported.Losses, dataLosses); len(lacking) > 0 && !s.options.lossy {
 		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
 			path, name, strings.Join(lacking, "\n"))
 	}
 	zeros := records.NewZeros(content.Format)
-	rows, schema := fileRows(whole, typ, content, rowPerKey, zeros)
+	rows, schema := fileRows(exported, typ, content, rowPerKey, zeros)
 	notes, err := writeRows(path, content, rows, schema, s.options.rawCSV)
 	isOneRow := isTableOfMap && !rowPerKey && schema != nil && schema.Kind == records.Map
 	switch {
@@ -63,7 +63,7 @@ func (r *run) save(s step) error {
 	case isOneRow:
 		notes = append(notes, "the table has one row, with a column for each key; "+rowPerKeyAdvice)
 	}
-	for _, note := range append(notes, lossNotes(losses, zeros)...) {
+	for _, note := range append(notes, lossNotes(exported.Losses, zeros)...) {
 		r.out.note("%s: %s", path, note)
 	}
 	return nil
@@ -81,13 +81,13 @@ func mapOf(t types.Type) *types.Map {
 	return m
 }
 
-// fileRows returns the records of a file for the JSON of a value of a type, and their schema.
-func fileRows(whole json.RawMessage, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
-	described, schema := describeSaved(t)
-	whole = described.NameColumns(whole)
+// fileRows returns the records of a file for a value of a type, and their schema.
+func fileRows(v value.Exported, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+	described, schema := describeSaved(t, v)
+	whole := described.NameColumns(v.JSON)
 	switch {
 	case rowPerKey && (whole[0] == '[' || schema.Kind != records.Map):
-		return pairRows(records.Pairs(whole), mapOf(t), zeros)
+		return pairRows(v, records.Pairs(whole), mapOf(t), zeros)
 	case rowPerKey:
 		return records.MapRows(zeros.FillEntries(whole, schema), schema)
 	case content.Format == records.JSON:
@@ -102,18 +102,21 @@ func fileRows(whole json.RawMessage, t types.Type, content records.Output, rowPe
 	return rows, row
 }
 
-// describeSaved returns the description of a type, and its schema with the names of the columns.
-func describeSaved(t types.Type) (*records.Type, *records.Schema) {
+// describeSaved returns the description of a type in a value, and its schema with the names of the columns.
+func describeSaved(t types.Type, v value.Exported) (*records.Type, *records.Schema) {
 	described, schema := records.TypeOf(t), records.SchemaOf(t)
+	if v.HasUnexported {
+		schema = records.VariableSchemaOf(t)
+	}
 	described.NameSchema(schema)
 	return described, schema
 }
 
 // pairRows returns a row for each entry of a map whose keys have no text, and the schema of these rows.
-func pairRows(pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+func pairRows(v value.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
 	var schemas [2]*records.Schema
 	for side, t := range []types.Type{m.Key(), m.Elem()} {
-		described, schema := describeSaved(t)
+		described, schema := describeSaved(t, v)
 		for i := range pairs {
 			pairs[i][side] = zeros.Fill(described.NameColumns(pairs[i][side]), schema)
 		}

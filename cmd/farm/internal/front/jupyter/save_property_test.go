@@ -67,7 +67,7 @@ var savedKinds = []savedKind{
 	{typ: "Point", values: []string{"Point{}", "Point{1, 0}"}, zero: `{"X":0,"Y":0}`, named: true},
 	{typ: "map[string]Half", values: []string{`map[string]Half{"a": {1, 2}}`}, named: true},
 	{typ: "time.Duration", values: []string{"0", "90 * time.Second"}, zero: "0", named: true},
-	{typ: "*time.Location", values: []string{"time.UTC", `time.FixedZone("X", 60)`}, named: true},
+	{typ: "*time.Location", values: []string{"time.UTC", `time.FixedZone("X", 60)`}, texts: []string{"time.UTC", "+00:01 X"}, named: true},
 	{typ: "Stamp", values: []string{`Stamp{time.Unix(5, 0).UTC(), "me"}`}, named: true},
 	{typ: "Color", values: []string{"0", "2"}, zero: "0", named: true},
 	{typ: "Grade", values: []string{"0", "3"}, zero: "grade 0", named: true, onlyVM: true},

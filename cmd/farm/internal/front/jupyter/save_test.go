@@ -14,7 +14,7 @@ func TestSave(t *testing.T) {
 	tier.Nightly(t)
 	c := open(t)
 	c.run(`import "time"
-type Row struct{ Name string; Price float64; Tags []string; note string }
+type Row struct{ Name string; Price float64; Tags []string; note string "json:\"-\"" }
 rows := []Row{{"=a", 2, []string{"x"}, "n"}, {"b", 2.5, nil, ""}}
 var none []Row
 at := time.Date(2024, 1, 31, 18, 0, 0, 0, time.FixedZone("", 3600))`)
@@ -27,13 +27,13 @@ at := time.Date(2024, 1, 31, 18, 0, 0, 0, time.FixedZone("", 3600))`)
 		{"none", "none.csv", "Name,Price,Tags\n"},
 		{"at", "at.csv", "value\n2024-01-31T18:00:00+01:00\n"},
 	} {
-		c.run("%save --lossy " + s.args + " " + s.file)
+		c.run("%save " + s.args + " " + s.file)
 		if got := must(os.ReadFile(filepath.Join(c.dir, s.file)))(t); string(got) != s.want {
 			t.Errorf("%s has %q, want %q", s.file, got, s.want)
 		}
 	}
 	for _, file := range []string{"b.parquet", "b.xlsx", "b.json.gz"} {
-		c.run("%save --lossy rows "+file, "lacks note")
+		c.run("%save rows " + file)
 		c.run("none = nil\n%load none " + file)
 		c.shows(`len(none) == 2 && none[0].Name == "=a" && none[0].Tags[0] == "x" && none[1].Price == 2.5`, "true")
 	}
@@ -120,14 +120,16 @@ func (g Grade) MarshalText() ([]byte, error) { return []byte(strings.Repeat("*",
 type Half struct{ B, secret int }
 type Count struct{ ID int; N int "json:\"n,omitempty\"" }
 type Place struct{ ID int; City string }
+type Kid struct{ N int; parent *Kid }
 type Link struct{ Next *Link }
 func double(n int) int { return 2 * n }`)
 	for _, s := range []struct{ value, flags, want, note string }{
 		{value: `[]struct{ Err error }{{errors.New("boom")}}`, want: "Err\nboom\n"},
 		{value: `[]error{Fault{"x"}, errors.Join(errors.New("a"))}`, want: "value\nfault x\na\n"},
 		{value: `[]struct{ Err error; F func(int) int }{{Fault{"x"}, double}}`, want: "Err,F\n{},\"{\"\"$func\"\":\"\"double\"\"}\"\n", note: "has {} for values of Err"},
-		{value: `[]any{Half{2, 4711}}`, want: "B\n2\n", note: "lacks secret,"},
-		{value: `[]struct{ G Grade; In any }{{2, []Half{{}}}}`, want: "G,In\n**,\"[{\"\"B\"\":0}]\"\n", note: "lacks In.secret,"},
+		{value: `[]any{Half{2, 4711}}`, want: "B,secret\n2,4711\n"},
+		{value: `func() []*Kid { k := &Kid{N: 1}; k.parent = k; return []*Kid{k} }()`, want: "N\n1\n", note: "lacks parent,"},
+		{value: `[]struct{ G Grade; In any }{{2, []Half{{0, 1}}}}`, want: "G,In\n**,\"[{\"\"B\"\":0}]\"\n", note: "lacks In.secret,"},
 		{value: `map[Grade]int{1: 5, 2: 6}`, flags: "--row-per-key", want: "key,value\n*,5\n**,6\n"},
 		{value: `[]struct{ By map[Grade]int }{{map[Grade]int{1: 5, 2: 6}}}`, want: "By\n\"{\"\"*\"\":5,\"\"**\"\":6}\"\n"},
 		{value: `[]any{left[0]}`, want: "id,Amount (€)\n1,2\n"},

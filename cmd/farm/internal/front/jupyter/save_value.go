@@ -13,26 +13,25 @@ import (
 	"farm/tasks"
 )
 
-// export returns the JSON of a variable for a file, and its losses. The kernel writes the JSON from the stored value,
-// unless that needs methods which only a cell can call.
-func (r *run) export(s *scope, name string, opt value.ExportOptions) ([]byte, []value.Loss, error) {
+// export returns a variable for a file. The kernel writes the JSON from the stored value, unless that needs methods which
+// only a cell can call.
+func (r *run) export(s *scope, name string, opt value.ExportOptions) (value.Exported, error) {
 	if err := r.fetch(s, name); err != nil {
-		return nil, nil, err
+		return value.Exported{}, err
 	}
 	exported, err := s.export(name, opt)
 	if err != nil || !exported.NeedsCell {
-		return exported.JSON, exported.Losses, err
+		return exported, err
 	}
 	info, err := r.runTask(s.namespace, name, ignoreEvent)
 	switch {
 	case err != nil:
-		return nil, nil, err
 	case info.Missing == "":
-		return info.Value, exported.CellLosses, nil
-	case exported.JSON != nil:
-		return exported.JSON, exported.Losses, nil
+		exported.JSON, exported.Losses = info.Value, exported.CellLosses
+	case exported.JSON == nil:
+		err = fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)
 	}
-	return nil, nil, fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)
+	return exported, err
 }
 
 // export calls value.Export for a variable whose whole value the scope has.
@@ -85,7 +84,7 @@ type lossFormat struct {
 
 // dataLosses are the kinds in which the file lacks data, so that %save needs --lossy.
 var dataLosses = []lossFormat{
-	{value.LostPrivate, "the file lacks %s, because it has only the fields whose names begin with a capital letter"},
+	{value.LostPrivate, "the file lacks %s, which is not exported; copy the data into an exported field, or give the field the tag `json:\"-\"`"},
 	{value.LostSameName, "the file lacks fields with the name %s, because several have that name; " +
 		"copy the values into a struct that has a field with a name of its own for each, or give the fields different json tags"},
 	{value.LostEmbedded, "the file lacks %s, because of an embedded value such as a time; give the embedded field a name"},
