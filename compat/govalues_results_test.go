@@ -56,6 +56,17 @@ func testCellResults(u goUser) {
 	wantResult(u, "1200", any(1200.0))
 	_, err = resultOf[struct{ Files, Reads int }](u, "struct{ Files, Count int }{1, 2}")
 	u.refused(err, "nothing fills its field Reads")
+	type probe struct {
+		Name   string
+		weight int
+	}
+	wantResult(u, "[]any{struct{ Name string; weight int }{`a`, 2}}", []probe{{"a", 2}})
+	wantResult(u, "map[string]int{`x`: 1, `y`: 2}", point{1, 2})
+	wantResult(u, "struct{ Name string; Other int }{`a`, 2}", probe{Name: "a"})
+	for _, field := range []string{"Weight", "mass"} {
+		_, err = resultOf[probe](u, "struct{ Name string; "+field+" int }{`a`, 2}")
+		u.refused(err, "nothing fills its field weight")
+	}
 	_, err = resultOf[[]point](u, "[]struct{ x, z float64 }{{1, 2}}")
 	u.refused(err, "nothing fills its field y")
 
@@ -65,6 +76,9 @@ func testCellResults(u goUser) {
 		u.equal(parts, []point{{1, 2}, {1, 2}})
 	}
 	u.cell("vm-a", "p := point{3, 4}; p", `{"x":3,"y":4}`)
+	u.cell("vm-a", "struct{ Name string; weight int }{`a`, 2}", `{"Name":"a","weight":2}`)
+	u.cell("vm-a", "func both() (point, error) { return p, nil }; both()", `[{"x":3,"y":4},null]`)
+	wantResult(u, pointSource+"func two() (a, b point) { return point{1, 2}, point{3, 4} }; two()", []point{{1, 2}, {3, 4}})
 	wantResult(u, `import a "ns/vm-a"; a.p`, point{3, 4})
 
 	// A worker of release 0.11 sends only JSON, and the form for people.
@@ -75,9 +89,11 @@ func testCellResults(u goUser) {
 }
 
 func testMapResults(u goUser) {
-	const source = pointSource + `var sum point
+	type point struct{ X, y float64 } // a map refuses results without any exported field
+	const source = `type point struct{ X, y float64 }
+var sum point
 func Make(n float64) point { if n == 2 { panic(n) }; return point{n, 2 * n} }
-func Add(p point) point { sum.x += p.x; sum.y += p.y; return sum }`
+func Add(p point) point { sum.X += p.X; sum.y += p.y; return sum }`
 	for _, m := range []tasks.Map{{Chunk: 3}, {FoldNamespace: "point-sum", FoldCall: "Add"}} {
 		m.Source, m.Call = source, "Make"
 		run := u.Map(m, tasks.Values([]int{1, 3, 4}))

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 
@@ -9,21 +8,9 @@ import (
 	"farm/namespace/value"
 )
 
-// takeExact keeps the exact value of a cell. If Value has only {} for some data, as for a point{x, y}, it gets the JSON
-// that a variable would have.
+// takeExact keeps the exact value of a cell, and gives Value the unexported fields that the JSON of a variable would have.
 func (i *Info) takeExact(unit []byte) {
-	i.exact = unit
-	if !bytes.Contains(i.Value, []byte("{}")) {
-		return
-	}
-	opt := value.MarshalOptions{Result: true, Methods: func(string, string) bool { return false }}
-	if _, emptied := value.CheckShown(unit, 0, i.Value, opt); emptied == nil {
-		return
-	}
-	if plain, _ := value.Marshal(unit, 0, opt); !bytes.Equal(plain, i.Value) { // a method has written Value
-		return
-	}
-	i.Value, _, _ = variableJSON(unit, 0, opt) // it falls back to plain
+	i.exact, i.Value = unit, value.CompleteJSON(unit, i.Value, value.MarshalOptions{Result: true})
 	if i.Shown == string(i.Value) {
 		i.Shown = ""
 	}

@@ -71,13 +71,25 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 		if display == nil {
 			display = r.json
 		}
-		list, shown = append(list, r.json), append(shown, display)
+		list, shown = append(list, t.completeJSON(&r)), append(shown, display)
 	}
 	res.JSON = jsonArray(list)
 	if hides {
 		res.Display = string(jsonArray(shown))
 	}
 	return nil
+}
+
+// completeJSON returns the JSON of a result with its unexported fields. For a single value, the client adds them.
+func (t *tx) completeJSON(r *result) json.RawMessage {
+	if r.exact || r.methods || r.encoded == nil {
+		return r.json
+	}
+	return value.CompleteJSON(r.encoded, r.json, t.resultOptions())
+}
+
+func (t *tx) resultOptions() value.MarshalOptions {
+	return value.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true}
 }
 
 // foreignJSON returns a warning if a result has a type whose JSON methods exist only in its program, and otherwise "".
@@ -147,7 +159,7 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		return result{}, err
 	}
 	r := result{encoded: units[0].Data}
-	r.json, r.exact, err = value.MarshalExact(r.encoded, 0, value.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true})
+	r.json, r.exact, err = value.MarshalExact(r.encoded, 0, t.resultOptions())
 	if r.exact && t.run.Fold && value.HasUnmarshaler(at.Type()) { // the method could read another value
 		r.exact = false
 	}

@@ -124,6 +124,11 @@ func CheckShown(unit []byte, index int, j []byte, opt MarshalOptions) (warning s
 	return gotypes.CheckShown(unit, index, j, opt)
 }
 
+// CompleteJSON adds the unexported fields to the JSON of a result, if that is possible.
+func CompleteJSON(unit, j []byte, opt MarshalOptions) []byte {
+	return gotypes.CompleteJSON(unit, j, opt)
+}
+
 // MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the unit.
 func MayHaveGaps(unit []byte) bool { return gotypes.MayHaveGaps(unit) }
 

@@ -96,6 +96,23 @@ func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) 
 	return "", emptied
 }
 
+// CompleteJSON adds the unexported fields to j, which is the JSON of a result with the given options. It returns j if a method
+// has written it, or if those fields close a cycle, need a method or exceed the limit.
+func CompleteJSON(unit, j []byte, opt valuejson.MarshalOptions) []byte {
+	if !MayHaveGaps(unit) {
+		return j
+	}
+	if plain, _ := valuejson.Marshal(unit, 0, opt); !bytes.Equal(plain, j) {
+		return j
+	}
+	opt.Unexported = true
+	whole, err := valuejson.Marshal(unit, 0, opt)
+	if err != nil {
+		return j
+	}
+	return whole
+}
+
 // checkCleared returns an error if the stored value has data in a gap of the JSON.
 func (r Replacement) checkCleared(stored part) *codec.MismatchError {
 	found := &codec.MismatchError{} // without the whole value, each gap may have data

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"farm/internal/base/text/jsonfields"
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
 )
@@ -66,20 +67,26 @@ func (r CellResult) Decode(v any) error {
 	case byMethods:
 		return decodeJSON(r.JSON, to, plans)
 	}
-	if json.Unmarshal(whole(), v) == nil {
+	if !slices.ContainsFunc(plans, hasUsersPrivateField) && json.Unmarshal(whole(), v) == nil {
 		return checkFilled(r.Unit, to.Type())
 	}
 	return errors.Join(checkFilled(r.Unit, to.Type()), ToGo(r.Unit, 0, v, asGo)) // it also reads NaN
 }
 
+// hasUsersPrivateField reports whether a type of the user has a field that json.Unmarshal cannot fill.
+func hasUsersPrivateField(pl *codec.Plan) bool {
+	isPrivate := func(f codec.Field) bool { return isPrivateField(f.Name, f.Embedded) }
+	return !codec.IsLibrary(pl.Pkg) && !isBypassed(pl.Pkg) && slices.ContainsFunc(pl.Fields, isPrivate)
+}
+
 // decodeWithoutUnit takes the unexported fields from the form for people, if the result has some.
 func (r CellResult) decodeWithoutUnit(to reflect.Value, plans []*codec.Plan) error {
 	for _, pl := range plans {
-		if codec.IsLibrary(pl.Pkg) || isBypassed(pl.Pkg) {
+		if !hasUsersPrivateField(pl) {
 			continue
 		}
 		for _, f := range pl.Fields {
-			isShown := bytes.Contains(r.Shown, []byte(`"`+f.Name+`":`)) && !bytes.Contains(r.JSON, []byte(`"`+f.Name+`":`))
+			isShown := bytes.Contains(r.Shown, []byte(`"`+f.Name+`":`))
 			isEmptied := !hasExportedField(pl) && bytes.Contains(r.JSON, []byte("{}"))
 			if !isPrivateField(f.Name, f.Embedded) || (!isShown && !isEmptied) {
 				continue
@@ -113,7 +120,10 @@ func decodeJSON(j []byte, to reflect.Value, plans []*codec.Plan) error {
 	if err != nil {
 		return err
 	}
-	return checkFilled(unit, to.Type())
+	if err := checkFilled(unit, to.Type()); err != nil || !slices.ContainsFunc(plans, hasUsersPrivateField) {
+		return err
+	}
+	return ToGo(unit, 0, to.Interface(), valuejson.MarshalOptions{}) // the keys of a map can have the names of those fields
 }
 
 // checkFilled returns a *codec.MismatchError if a struct in a type has a field that a unit does not fill, beside data that
@@ -157,12 +167,13 @@ func (s *search) unfilled(p part, to *codec.Plan, depth int) *codec.MismatchErro
 }
 
 func (s *search) unfilledField(p part, to *codec.Plan, depth int) *codec.MismatchError {
-	members, unread := p.match(to).members, ""
+	members := p.match(to).members
 	var filled []*member
+	var unread []namedPart
 	for _, x := range p.named() {
 		m := findMember(members, x)
 		if m == nil {
-			unread = x.name
+			unread = append(unread, x)
 			continue
 		}
 		filled = append(filled, m)
@@ -171,12 +182,13 @@ func (s *search) unfilledField(p part, to *codec.Plan, depth int) *codec.Mismatc
 		}
 	}
 	for i, m := range members {
-		isOwnState := m.hidden && !members[0].hidden // such as a cache beside exported fields
+		mayMeanIt := func(x namedPart) bool { return x.hidden || jsonfields.HaveSameWords(x.name, m.Name) }
+		isOwnState := m.hidden && !members[0].hidden && !slices.ContainsFunc(unread, mayMeanIt) // such as a cache
 		isOptional := m.OmitEmpty || m.OmitZero || m.Type.Kind == codec.Pointer || isOwnState
-		if unread != "" && !isOptional && !slices.Contains(filled, &members[i]) {
+		if len(unread) > 0 && !isOptional && !slices.Contains(filled, &members[i]) {
 			const reason = "%q fills no field of %v, and nothing fills its field %s: use the names of the result, " +
 				"or give a field that can stay empty the tag option omitempty"
-			return &codec.MismatchError{Reason: fmt.Sprintf(reason, valuejson.Shorten(unread), to.Type, m.Name)}
+			return &codec.MismatchError{Reason: fmt.Sprintf(reason, valuejson.Shorten(unread[0].name), to.Type, m.Name)}
 		}
 	}
 	return nil
