@@ -175,7 +175,7 @@ func (f restartFarm) setsOnce() {
 	f.want(4, "", "has already set n in s0 to another value; a new ID for this command alone repeats no round of loop s", "set", "--id", "start", "s0", "n", "6")
 	f.want(0, "", "", "set", "s1", "n", "0")
 	f.want(0, "", "n in s1 by task", loop("3")...)
-	f.want(0, `{"Shown":1}`, "lower-case", "exec", "s*", "struct{ Shown, hidden int }{1, 2}")
+	f.want(0, `{"Shown":1,"hidden":2}`, "", "exec", "s*", "struct{ Shown, hidden int }{1, 2}")
 }
 
 // outlivesSIGTERM also checks that those who read the loop's namespaces get no warning.

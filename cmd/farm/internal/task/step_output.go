@@ -1,7 +1,6 @@
 package task
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +37,6 @@ type stepOutput struct {
 
 	typos       errgroup.Group
 	failed      []error
-	hasWarned   bool     // see warnOfHiddenFields
 	hasConflict bool     // the conflict of the step's ID was shown
 	lastShown   string   // identifies the newest error that was shown
 	repeated    []string // further namespaces with that error
@@ -104,7 +102,6 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		work.SaveFailedFiles(ctx, s.io, s.conn, info, outDir)
 		return err
 	}
-	s.warnOfHiddenFields(ns, info)
 	if s.lastParts != nil {
 		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded}
 		return nil
@@ -114,17 +111,6 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		return nil
 	}
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)
-}
-
-// warnOfHiddenFields warns once if a file or pipe gets less of a result than a terminal shows.
-func (s *stepOutput) warnOfHiddenFields(ns string, info *tasks.Info) {
-	hasObjects := bytes.ContainsRune(info.Value, '{')
-	hidesFields := info.Shown != "" && hasObjects
-	if s.hasWarned || s.io.OutTerm || !hidesFields {
-		return
-	}
-	s.hasWarned = true
-	s.io.Message("warning: the result in %s is JSON, which omits fields with lower-case names; a terminal shows them", ns)
 }
 
 // repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows the error.
