@@ -142,6 +142,6 @@ func check(function string, err error) {
 func Input(args ...any) string {
 	b, err := plainjson.Arguments(args)
 	check("Input", err)
-	check("Input", host.CheckInput(args))
+	check("Input", plainjson.CheckArguments(args))
 	return string(b)
 }

@@ -20,7 +20,7 @@ import (
 // corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
 // TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
 var corrected = map[string]string{
-	`\+ refused: .*farm.Result cannot set the field`:        "the field stayed zero, whatever the earlier task had returned",
+	`\+ refused: .*JSON cannot set the field`:               "the field stayed zero, whatever the earlier task had returned",
 	`by cell-result\n- .*\n\+ \d`:                           "the result of a cell has lost unexported fields, types and shared memory",
 	`read by GatherJSON\n- .*\n\+ \[`:                       "the JSON of a variable has lacked its unexported fields",
 	`\+ refused: .*which each reader of the variable would`: "Set has published unexported fields",

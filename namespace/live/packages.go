@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/command/argv"
 	"farm/internal/nsimport"
 	"farm/internal/taskopts"
@@ -176,7 +177,11 @@ func (s *hostPackages) result(id string, v any) error {
 	if r.Type == argv.OutputType {
 		decode = argv.UnmarshalOutput
 	}
-	if err := decode(r.JSON, v); err != nil {
+	err := decode(r.JSON, v)
+	if err == nil {
+		err = plainjson.CheckDecoded(v)
+	}
+	if err != nil {
 		return fmt.Errorf("the result of task %s: %s", id, err.Error()) // as text, which workers of every release can restore
 	}
 	return nil

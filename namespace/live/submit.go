@@ -120,6 +120,9 @@ func (s *submissions) close() []ns.Submission {
 // a single argument, or an array.
 func encodeInput(args ...any) string {
 	b, err := plainjson.Arguments(args)
+	if err == nil {
+		err = plainjson.CheckArguments(args)
+	}
 	if err != nil {
 		panic("farm.Input: " + err.Error())
 	}

@@ -234,6 +234,10 @@ func TestInputRefusesWhatItMisreads(t *testing.T) { onEngines(t, inputRefusesWha
 func inputRefusesWhatItMisreads(t *testing.T, engine string) {
 	_, err := submits(t, newOn(t, engine, LoadOptions{}), "type T struct{ a int }\nfarm.Input(1, T{1})")
 	if engine == ns.EngineVM { // encoding/json sees the real types
+		if err == nil || !strings.Contains(err.Error(), "JSON would drop the field a") {
+			t.Errorf("a field with data: %v", err)
+		}
+		_, err = submits(t, newOn(t, engine, LoadOptions{}), "type T struct{ N, a int; b int `json:\"-\"` }\nfarm.Input(1, T{N: 1, b: 2})")
 		if err != nil {
 			t.Error(err)
 		}

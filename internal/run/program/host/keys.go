@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/run/program/protocol"
 )
 
@@ -61,7 +62,7 @@ func missedKey(t reflect.Type, tree any) (key, field string) {
 
 func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string) {
 	keys := slices.Sorted(maps.Keys(object))
-	for _, f := range fieldsOf(t) {
+	for _, f := range plainjson.FieldsOf(t) {
 		if f.Fate != jsonfields.Shown {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/command/argv"
 	"farm/internal/run/checkpoint"
 	"farm/internal/run/program/protocol"
@@ -80,7 +81,10 @@ func (t *Task) Result(id string, v any) error {
 	if err := decode(d.JSON, v); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
 	}
-	return checkDecoded(v)
+	if err := plainjson.CheckDecoded(v); err != nil {
+		return fmt.Errorf("farm.Result: %w, or use farm.ExactResult", err)
+	}
+	return nil
 }
 
 // call sends data for the present input to the worker, and returns the reply.

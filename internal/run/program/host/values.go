@@ -240,6 +240,9 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 	}
 	r := limited(marshal(v))
 	if !forFold {
+		if err := plainjson.CheckResult(v, r.JSON); err != nil {
+			return protocol.Result{Error: clip(err.Error())}
+		}
 		return r
 	}
 	variable := reflect.New(v.Type()).Elem()

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/run/program/protocol"
 )
 
@@ -53,7 +54,7 @@ func TestCachesOfMessagesAreNoData(t *testing.T) {
 	if _, err := proto.Marshal(at); err != nil { // fills the caches
 		t.Fatal(err)
 	}
-	if err := errors.Join(CheckInput([]any{at}), checkDecoded(at)); err != nil {
+	if err := errors.Join(plainjson.CheckArguments([]any{at}), plainjson.CheckDecoded(at)); err != nil {
 		t.Error(err)
 	}
 }
@@ -87,9 +88,14 @@ func TestJSONDropsNoData(t *testing.T) {
 				t.Errorf("%s of %+v gives %q, want the field %q", check, c.value, got, field)
 			}
 		}
-		expect("farm.Input", fmt.Sprint(CheckInput([]any{c.value})), c.input)
-		expect("farm.Result", fmt.Sprint(checkDecoded(c.value)), c.decoded)
+		expect("farm.Input", fmt.Sprint(plainjson.CheckArguments([]any{c.value})), c.input)
+		expect("farm.Result", fmt.Sprint(plainjson.CheckDecoded(c.value)), c.decoded)
 		expect("the result", new(caller).encodeForCaller(reflect.ValueOf(c.value)).Error, c.reply)
+		expect("the result of a function", encode(reflect.ValueOf(c.value), false).Error, c.reply)
+	}
+	withForms := map[string]any{"err": errors.New("boom"), "n": *big.NewInt(5), "set": struct{}{}}
+	if r := encode(reflect.ValueOf(withForms), false); string(r.JSON) != `{"err":"boom","n":5,"set":{}}` {
+		t.Errorf("the result is %s, with the error %q", r.JSON, r.Error)
 	}
 }
 

@@ -1,0 +1,153 @@
+package plainjson
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"farm/internal/base/text/jsonfields"
+)
+
+// JSON leaves out some fields of a struct, above all the unexported ones. This file finds the data that is lost in that way.
+// Each value must have JSON, and so no cycle.
+
+// CheckWritten returns an error if the JSON of a value lacks a field with data.
+func CheckWritten(v reflect.Value) error { return unwritten.check(v, "JSON would drop") }
+
+// CheckArguments is CheckWritten for the arguments of a call.
+func CheckArguments(args []any) error { return CheckWritten(reflect.ValueOf(args)) }
+
+// CheckResult returns an error if j, which is the JSON of a result, has nothing but {} for a struct with data.
+func CheckResult(v reflect.Value, j []byte) error {
+	if !bytes.Contains(j, []byte("{}")) {
+		return nil
+	}
+	return emptied.check(v, "the JSON of the result would have only {} for")
+}
+
+// CheckDecoded returns an error if a value that JSON has set has a field that JSON cannot set. Nothing tells
+// whether the original had data there.
+func CheckDecoded(v any) error { return unread.check(reflect.ValueOf(v), "JSON cannot set") }
+
+func (s lossSearch) check(v reflect.Value, problem string) error {
+	if field := s.find(v); field != "" {
+		return fmt.Errorf("%s the field %s: export it, or give it the tag `json:\"-\"`", problem, field)
+	}
+	return nil
+}
+
+// lossSearch finds a field that JSON leaves out.
+type lossSearch struct {
+	hasMethod func(reflect.Value) bool // a method decides the JSON of the value
+	// counts reports whether such a field is a loss, given all fields of its struct.
+	counts func(field reflect.Value, all []jsonField) bool
+}
+
+type jsonField = jsonfields.Field[reflect.Type]
+
+var (
+	// unwritten finds a field with data.
+	unwritten = lossSearch{writesItself, func(field reflect.Value, _ []jsonField) bool { return !field.IsZero() }}
+	// emptied finds such a field in a struct whose JSON has no field at all.
+	emptied = lossSearch{hasFormInResults, func(field reflect.Value, all []jsonField) bool {
+		return !field.IsZero() && !slices.ContainsFunc(all, func(f jsonField) bool { return f.Fate == jsonfields.Shown })
+	}}
+	// unread finds any field.
+	unread = lossSearch{readsItself, func(reflect.Value, []jsonField) bool { return true }}
+)
+
+// find returns the name of the field, or "".
+func (s lossSearch) find(v reflect.Value) (name string) {
+	if !v.IsValid() || !hasParts(v.Type()) || s.hasMethod(v) {
+		return ""
+	}
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return s.find(v.Elem())
+	case reflect.Struct:
+		return s.findInStruct(v)
+	}
+	if !hasParts(v.Type().Elem()) {
+		return ""
+	}
+	for _, element := range v.Seq2() {
+		if name := s.find(element); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (s lossSearch) findInStruct(v reflect.Value) string {
+	all := FieldsOf(v.Type())
+	for _, f := range all {
+		field, err := v.FieldByIndexErr(f.Path) // fails at a nil pointer to an embedded struct
+		switch {
+		case err != nil:
+		case isLostData(f) && s.counts(field, all):
+			return f.Name + " of " + v.Type().String()
+		case f.Fate == jsonfields.Shown:
+			if name := s.find(field); name != "" {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// knownFields has the results of FieldsOf by their types.
+var knownFields sync.Map
+
+// FieldsOf is jsonfields.All without the state of embedded locks. Callers must not change the list.
+func FieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
+	fields, known := knownFields.Load(t)
+	if !known {
+		isInLock := func(f jsonField) bool { // as the state of an embedded sync.Mutex is
+			return len(f.Path) > 1 && t.FieldByIndex(f.Path[:len(f.Path)-1]).Type.PkgPath() == "sync"
+		}
+		fields = slices.DeleteFunc(jsonfields.All(t, jsonfields.Reflected), isInLock)
+		knownFields.Store(t, fields)
+	}
+	return fields.([]jsonField)
+}
+
+func isLostData(f jsonField) bool {
+	isLeftOut := reflect.StructTag(f.Tag).Get("farm") == "-" || f.Type.PkgPath() == "sync" || f.Type.Size() == 0
+	isStateOfMessage := f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl" || f.Name == "sizeCache" || f.Name == "unknownFields"
+	return f.IsLost() && !isLeftOut && !isStateOfMessage
+}
+
+func hasParts(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Interface, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:
+		return true
+	default:
+		return false
+	}
+}
+
+// writesItself reports whether encoding/json calls a method for a value. It finds the methods of a pointer only with an address.
+func writesItself(v reflect.Value) bool {
+	t := v.Type()
+	if v.CanAddr() && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
+		t = reflect.PointerTo(t)
+	}
+	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+// hasFormInResults is writesItself for the JSON of results, which also has the text of an error and the digits of a big.Int.
+func hasFormInResults(v reflect.Value) bool {
+	p := reflect.PointerTo(v.Type())
+	forms := []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[error]()}
+	return writesItself(v) || slices.ContainsFunc(forms, p.Implements) || v.Type() == reflect.TypeFor[strings.Builder]()
+}
+
+func readsItself(v reflect.Value) bool {
+	p := reflect.PointerTo(v.Type())
+	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
