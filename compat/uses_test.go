@@ -21,6 +21,7 @@ import (
 // TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
 var corrected = map[string]string{
 	`\+ refused: .*JSON cannot set the field`:               "the field stayed zero, whatever the earlier task had returned",
+	`\+ refused: .*farm.Input: JSON would drop the field`:   "the subtask got a zero for the field",
 	`by cell-result\n- .*\n\+ \d`:                           "the result of a cell has lost unexported fields, types and shared memory",
 	`read by GatherJSON\n- .*\n\+ \[`:                       "the JSON of a variable has lacked its unexported fields",
 	`\+ refused: .*which each reader of the variable would`: "Set has published unexported fields",
