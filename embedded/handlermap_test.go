@@ -233,7 +233,7 @@ func TestStrictFoldOfHandler(t *testing.T) {
 	c, _ := serveSquares(t)
 	for _, strict := range []bool{false, true} {
 		spec := tasks.Map{Handler: "same", Source: "func Add(x struct{ Amount int }) int { return x.Amount }", FoldNamespace: fmt.Sprint(strict), FoldCall: "Add", Strict: strict}
-		run := c.Map(spec, tasks.Values([]map[string]int{{"total": 1}}))
+		run := c.Map(spec, tasks.Values([]map[string]int{{"amount": 1, "total": 1}}))
 		describe(t, run.Results(t.Context()))
 		if _, err := run.Fold(t.Context()); strict != (err != nil) || strict && !strings.Contains(err.Error(), "total") {
 			t.Errorf("strict %v: %v", strict, err)
