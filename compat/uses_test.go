@@ -22,6 +22,7 @@ import (
 var corrected = map[string]string{
 	`\+ refused: .*JSON cannot set the field`:               "the field stayed zero, whatever the earlier task had returned",
 	`\+ refused: .*farm.Input: JSON would drop the field`:   "the subtask got a zero for the field",
+	`\+ refused: .*its MarshalBinary loses the field`:       "the stored value lacked the data of that field",
 	`by cell-result\n- .*\n\+ \d`:                           "the result of a cell has lost unexported fields, types and shared memory",
 	`read by GatherJSON\n- .*\n\+ \[`:                       "the JSON of a variable has lacked its unexported fields",
 	`\+ refused: .*which each reader of the variable would`: "Set has published unexported fields",
@@ -139,7 +140,7 @@ func (p usesProgram) runCurrent(t *testing.T) outcomes {
 
 // run runs the compiled program with a new node.
 func (p usesProgram) run(t *testing.T, version, binary, program string) (all outcomes) {
-	env := []string{clock.Variable + "=" + clockAt(t, time.Now())}
+	env := []string{clock.Variable + "=" + clockAt(t, time.Now()), "FARM_NODE_OPEN=true"}
 	file := filepath.Join(t.ArtifactDir(), version+".json")
 	hasRun := t.Run(version, func(t *testing.T) {
 		farm := startNodeOf(t, binary, t.TempDir(), env, "--data", "data", "--slots", "2", "--allow", "programs", "--work-dir", t.TempDir())
