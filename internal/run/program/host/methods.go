@@ -245,7 +245,10 @@ func encodeExactly(v reflect.Value) protocol.Result {
 	case len(encoded) > maxResultWithJSON:
 		return protocol.Result{Encoded: encoded, Missing: "a large result of a method has no JSON: read it in Go with Info.Decode"}
 	}
-	r := encode(v, false)
+	if j, isBasic := value.MarshalBasic(nil, v, protocol.MaxResult); isBasic {
+		return protocol.Result{JSON: j, Encoded: encoded}
+	}
+	r := limited(marshal(v)) // this JSON may lack data, because the caller reads the exact value
 	r.Encoded = encoded
 	return r
 }

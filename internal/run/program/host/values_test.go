@@ -92,6 +92,9 @@ func TestJSONDropsNoData(t *testing.T) {
 		expect("farm.Result", fmt.Sprint(plainjson.CheckDecoded(c.value)), c.decoded)
 		expect("the result", new(caller).encodeForCaller(reflect.ValueOf(c.value)).Error, c.reply)
 		expect("the result of a function", encode(reflect.ValueOf(c.value), false).Error, c.reply)
+		if r := encodeExactly(reflect.ValueOf(c.value)); r.Error != "" || r.Encoded == nil {
+			t.Errorf("a caller in Go does not get %+v: %s", c.value, r.Error)
+		}
 	}
 	withForms := map[string]any{"err": errors.New("boom"), "n": *big.NewInt(5), "set": struct{}{}}
 	if r := encode(reflect.ValueOf(withForms), false); string(r.JSON) != `{"err":"boom","n":5,"set":{}}` {
