@@ -186,8 +186,9 @@ func (s *State) endTasksOf(x *stepRecord) {
 		}
 		failed := s.tasks.failedIDs(x, x.resumeFrom, removalsPerScan)
 		for i, id := range failed {
-			if i%failuresPerScan == 0 && !s.mayDo(stepping) { // stored logs have their portions end only here
-				return
+			mustYield := x.live > 0 || !s.mayDo(stepping) // the removal of a request gives the step its live reply
+			if i%failuresPerScan == 0 && mustYield {      // stored logs have their portions end only here
+				break
 			}
 			t := s.tasks.find(id)
 			s.entry.spend(stepping, t)

@@ -124,3 +124,33 @@ func TestUndoneLoopCanBeRemoved(t *testing.T) {
 		t.Error("the loop is still there")
 	}
 }
+
+// endOrder records the IDs of the tasks that end or are removed.
+type endOrder struct {
+	noObserver
+	ids []string
+}
+
+func (o *endOrder) Retained(t *TaskRecord)     { o.ids = append(o.ids, t.ID) }
+func (o *endOrder) Removed(id string, _ int64) { o.ids = append(o.ids, id) }
+
+// Stored logs depend on this order.
+func TestUndoCancelsRepliesBetweenItsRemovals(t *testing.T) {
+	s, part := newBankWithLoop(t)
+	c := Complete{Status: Success}
+	var requests []string
+	for i := range failuresPerScan + 1 {
+		requests = append(requests, c.ask(fmt.Sprint(part, "/", i), "acct-1", fmt.Sprint("acct-", i+2)).ID)
+	}
+	s.report(part, c)
+	for _, id := range requests {
+		s.report(id, Complete{Status: Permanent, Cause: "call: panic"})
+	}
+	var o endOrder
+	s.state.Observe(&o)
+	s.want(OK, "", &ChangeStep{ID: "l", Change: UndoStep})
+	firstReply, lastRequest := slices.Index(o.ids, c.Replies[0]), slices.Index(o.ids, requests[failuresPerScan])
+	if firstReply < 0 || firstReply > lastRequest {
+		t.Errorf("the first reply does not end before the last request is removed: %v", o.ids)
+	}
+}
