@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/dev/tier"
 	"farm/internal/work/remark"
@@ -18,7 +19,7 @@ func TestSteps(t *testing.T) {
 	tier.Gate(t)
 	c := startSecured(t)
 	for name, test := range map[string]func(teller){
-		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
+		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testMessageBeyondItsKeep,
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 		"grown": testStepInGrownGroup, "late": testLatePart, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
@@ -155,16 +156,18 @@ func testFailedMessage(x teller) {
 	x.wantMessages(v, 0, 0)
 }
 
-func testExpiredMessage(x teller) {
+func testMessageBeyondItsKeep(x teller) {
 	v := x.group("e0")
 	const source = `farm.Submit(farm.Task{ID: "brief", Namespace: "e0", Source: "Divide()", Keep: time.Second})`
 	x.must(x.step(x.View("e0"), "e", source))
-	eventually(x.t, "the message expires", func() bool {
-		_, err := x.Get(x.ctx, "brief")
+	_, err := x.Run(x.ctx, tasks.Task{ID: "later", Namespace: "e0", Source: "n", Keep: time.Second})
+	x.must(err)
+	eventually(x.t, "a later task expires", func() bool {
+		_, err := x.Get(x.ctx, "later")
 		return errors.Is(err, tasks.ErrNotFound)
 	})
-	if got, want := fmt.Sprint(x.step(v, "e", source)), "?: message ?: error: the farm no longer keeps this failed message of task e-0"; got != want {
-		x.t.Errorf("got %s, want %s", got, want)
+	if got := fmt.Sprint(x.step(v, "e", source)); !strings.Contains(got, "message brief") || !strings.Contains(got, "divide by zero") {
+		x.t.Errorf("got %s, want the failure of the message", got)
 	}
 }
 
@@ -180,7 +183,7 @@ func testStepRights(x teller) {
 	x.must(err)
 	x.wantMessages(x.View("secret"), 0, 0)
 	_, err = v.Step(x.ctx, tasks.Task{ID: "secret"}, tasks.StepOptions{Resume: x.View()})
-	x.fails(err, tasks.ErrDenied, "task secret-0")
+	x.fails(err, tasks.ErrDenied, "the ID secret-0 is taken")
 }
 
 func testStepAfterSingleTask(x teller) {

@@ -138,7 +138,7 @@ func TestStrayMessageFailsItsDeployedSender(t *testing.T) {
 		t.Errorf("a look at the receiver gives %v", err)
 	}
 
-	_, err := d.Deploy(t.Context(), tasks.Deployment{Pattern: outside, Program: d.program})
+	_, err := d.Deploy(t.Context(), tasks.Deployment{Pattern: outside, Program: d.program, Force: true}) // its receivers share fields
 	d.must(err)
 	for to, call := range map[string]string{outside: "Shelf.Put", declared: "Put"} {
 		d.must(d.finish(d.task("a", "Shelf.Tell", to, call)).Err())
