@@ -9087,11 +9087,12 @@ type SearchTasks struct {
 	Source  string                 `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"` // as in Task
 	// Calendar times between which a finished task ended, or another one was submitted. until is
 	// exclusive. 0: no limit.
-	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
-	Until         int64 `protobuf:"varint,7,opt,name=until,proto3" json:"until,omitempty"`
-	Count         bool  `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"` // return only the number of tasks
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Since           int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	Until           int64 `protobuf:"varint,7,opt,name=until,proto3" json:"until,omitempty"`
+	Count           bool  `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`                                            // return only the number of tasks
+	WithoutReplaced bool  `protobuf:"varint,9,opt,name=without_replaced,json=withoutReplaced,proto3" json:"without_replaced,omitempty"` // leave out the tasks that a retry of their job has replaced
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SearchTasks) Reset() {
@@ -9190,6 +9191,13 @@ func (x *SearchTasks) GetUntil() int64 {
 func (x *SearchTasks) GetCount() bool {
 	if x != nil {
 		return x.Count
+	}
+	return false
+}
+
+func (x *SearchTasks) GetWithoutReplaced() bool {
+	if x != nil {
+		return x.WithoutReplaced
 	}
 	return false
 }
@@ -21909,7 +21917,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"InputRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count\"\x84\x02\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xaf\x02\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
@@ -21920,7 +21928,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
-	"\x05count\x18\b \x01(\bR\x05count\"L\n" +
+	"\x05count\x18\b \x01(\bR\x05count\x12)\n" +
+	"\x10without_replaced\x18\t \x01(\bR\x0fwithoutReplaced\"L\n" +
 	"\vGetActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\vonly_timers\x18\x02 \x01(\bR\n" +

@@ -300,10 +300,7 @@ func checkSquares(t *testing.T, farm *dev, job string, failed ...int) {
 // checkStoredKeptFailures checks three jobs with the same failures. A retry has replaced those of
 // "mended", a user has removed those of "hidden", and both has happened to "tidied".
 func checkStoredKeptFailures(t *testing.T, farm *dev) {
-	if failed := farm.mustRun(t, "task", "list", "--source", "job", "--state", "failed", "-o", "{{.job}}"); failed != "" {
-		t.Errorf("the list of failed tasks has handled failures of %q", failed)
-	}
-	failed := farm.mustRun(t, "task", "list", "--source", "job", "--limit", "1000", "-o", `{{if eq .state "failed"}}{{.job}}{{end}}`)
+	failed := farm.mustRun(t, "task", "list", "--source", "job", "--state", "failed", "-o", "{{.job}}")
 	if failed == "" || strings.TrimSpace(strings.ReplaceAll(failed, "mended", "")) != "" {
 		t.Errorf("the listed failures must be those of the job mended, but are of %q", failed)
 	}

@@ -81,6 +81,7 @@ func (f filterForm) parse(now time.Time) (filter tasks.Filter, err error) {
 		State: tasks.State(f["state"]), ErrorText: f["error"], Queue: f["queue"], Handler: f["handler"], Method: f["method"], Namespace: f["ns"], Job: f["job"],
 		Key: f["key"], Cause: f["cause"], Waiting: f["waiting"], Worker: f["worker"], Parent: f["parent"], By: f["by"], Source: f["source"],
 	}
+	filter.WithoutReplaced = filter.State == tasks.Failed || filter.State == tasks.Cancelled // so the list fits the number that leads to it
 	if filter.State != "" && !slices.Contains(taskStates, filter.State) {
 		return filter, fmt.Errorf("%w: %.40q is not a state of a task", tasks.ErrInvalid, filter.State)
 	}

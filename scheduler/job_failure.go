@@ -21,7 +21,7 @@ type Handling uint8
 // The values of Handling. Records have these numbers.
 const (
 	Unhandled Handling = iota
-	Replaced           // a retry of its job has replaced it, so it is not parked, and no list of a state has it
+	Replaced           // a retry of its job has replaced it, so it is not parked
 	Dismissed          // a user has removed it, so it is not parked, and only its job lists it
 )
 
@@ -56,10 +56,7 @@ func (t *TaskRecord) Handling() Handling { return t.handling }
 
 // ListedFor reports whether a list can show a task, given whether it selects a job and a state.
 func (x Handling) ListedFor(hasJob, hasState bool) bool {
-	if hasState { // the counts of failed and cancelled tasks leave out the handled ones too
-		return x == Unhandled
-	}
-	return x != Dismissed || hasJob
+	return x != Dismissed || (hasJob && !hasState)
 }
 
 // markReplaced records that a retry of its job has replaced a finished task.

@@ -40,6 +40,8 @@ type Filter struct {
 	// WithoutCautions leaves out the tasks that have Info.Cautions. RetryAll then leaves out
 	// the tasks of jobs and those with unused unique keys too, and yields no error for any of them.
 	WithoutCautions bool
+	// WithoutReplaced leaves out the tasks that a retry of their job has replaced, as the numbers in Overview do.
+	WithoutReplaced bool
 	// Accept has the codes of the cautions despite which RetryAll retries a task, such as "overtaken".
 	// Other methods ignore it.
 	Accept []string
@@ -69,7 +71,7 @@ func (f *Filter) wire() (*api.ListTasks, error) {
 
 // needsIndex reports whether the filter has conditions that only a search supports.
 func (f *Filter) needsIndex() bool {
-	if f.State.isPartOfFailed() || f.WithoutCautions {
+	if f.State.isPartOfFailed() || f.WithoutCautions || f.WithoutReplaced {
 		return true
 	}
 	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method, f.Source) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying

@@ -76,7 +76,7 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 		return nil, err
 	}
 	list.From, list.Limit, list.Brief = cursor, wireLimit(f.Limit), mode != searchWhole
-	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method, Source: f.Source,
+	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method, Source: f.Source, WithoutReplaced: f.WithoutReplaced,
 		Worker: f.Worker, Cause: f.Cause, Text: f.ErrorText, Waiting: f.Waiting, Since: wireBound(f.Since), Until: wireBound(f.Until)}
 	if f.WithoutCautions {
 		return c.searchWithoutCautions(ctx, q)

@@ -61,7 +61,7 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	if q.Source != "" {
 		f.hasSource = func(s source.Source) bool { return s.String() == q.Source }
 	}
-	f.hasJob = l.GetJob() != ""
+	f.hasJob, f.onlyUnhandled = l.GetJob() != "", q.WithoutReplaced
 	f.retrying = l.GetState() == "retrying"
 	f.hearing = hearings[l.GetState()]
 	if f.hearing != 0 {

@@ -23,7 +23,7 @@ func TestHandledFailureIsNoProblem(t *testing.T) {
 		failed, unheard string
 	}{
 		{&scheduler.Tick{}, 1, "j.0", "j.0"},
-		{&scheduler.Replace{Job: "j", Round: 1, Task: "j.0", Last: true, Items: []scheduler.Replacement{{ID: "j.0/r1"}}}, 0, "", ""},
+		{&scheduler.Replace{Job: "j", Round: 1, Task: "j.0", Last: true, Items: []scheduler.Replacement{{ID: "j.0/r1"}}}, 0, "j.0", "j.0"},
 		{&scheduler.RemoveTask{ID: "j.0"}, 0, "", ""},
 	} {
 		f.apply(c.command)
