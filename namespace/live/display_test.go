@@ -29,7 +29,7 @@ type node struct{ n int; next *node }
 		{`n := &node{n: 1}; n.next = &node{2, n}; n`, `{}`, `{"n":1,"next":{"n":2,"next":{"$ref":"$"}}}`},
 		{`[]error{errors.New("a"), io.EOF}`, `["a","EOF"]`, ``},
 		{`b := &strings.Builder{}; b.WriteString("a"); b`, `"a"`, ``},
-		{`func two() (int, point) { return 1, point{2, 3} }; two()`, `[1,{}]`, `[1,{"x":2,"y":3}]`},
+		{`func two() (int, point) { return 1, point{2, 3} }; two()`, `[1,{"x":2,"y":3}]`, `[1,{"x":2,"y":3}]`},
 		{`struct{ A []any }{[]any{1}}`, `{"A":[1]}`, ``},
 		{`type own struct{ n int }; func (own) MarshalJSON() ([]byte, error) { return []byte("{}"), nil }; own{1}`, `{}`, ``},
 	} {
