@@ -143,10 +143,9 @@ test-all: command
 	$(GOTEST) $(TAGS) $(ALL) ./...
 	$(GOTEST) -tags portable -run '^TestPlain' ./internal/run/sandbox
 
-# The tests of whole nodes use synctest, with which the race detector itself sometimes crashes on several processors.
 test-race:
 	$(GOTEST) $(TAGS) -race $(QUICK) $(RACE)
-	$(GOTEST) -race $(QUICK) -exec 'env GOMAXPROCS=1' -run '^Test($(NODES))$$' ./replica
+	$(GOTEST) -race $(QUICK) -run '^Test($(NODES))$$' ./replica
 
 # Go's own test programs run as cells, and the vm runs with checked pointers and with freed memory overwritten.
 # The one wrong result of yaegi is recover2.go, which expects the exact text of a panic.

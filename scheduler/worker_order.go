@@ -1,6 +1,10 @@
 package scheduler
 
-import "farm/internal/wire"
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
 
 // The order of an operator belongs to the name of a worker, so it outlasts the worker's record. A drain applies to each
 // later worker of that name, except that the restart of a node ends it, because scripts for maintenance rely on that.
@@ -46,9 +50,11 @@ type standingOrder struct {
 }
 
 // EndsWait reports whether a drain rules out a wait for the worker while it is silent. That is so if the worker is about
-// to end, or if an operator has drained it during its silence.
+// to end, or if an operator has drained it during its silence. A worker of --own-allocation drains from the start of its
+// attempt, which can take days, so that drain says nothing about its end.
 func (w *Worker) EndsWait() bool {
-	return w.Drain && (!w.order.drained || w.Silent() && w.order.endsWait)
+	isAboutToEnd := !w.order.drained && !slices.Contains(w.Has, ownAllocationNeed)
+	return w.Drain && (isAboutToEnd || (w.Silent() && w.order.endsWait))
 }
 
 // orderWorker applies an OrderWorker.

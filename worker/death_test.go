@@ -26,8 +26,8 @@ func TestCausesOfDeath(t *testing.T) {
 		{"signal", "signal 34", outcome.Crash, "signal 34"}, // children ignore SIGTERM, and Go has no handler for this one
 		{"sigkill", "signal 9", outcome.Crash, "signal 9"},
 		{"panic", "panic boom", outcome.Crash, "panic: boom"},
-		{"stack", "stack", outcome.Crash, "stack overflow: a goroutine's stack exceeded 64 MiB"},
-		{"memory", "memory", outcome.Memory, "out of memory: limit 512 MiB"},
+		{"stack", "stack", outcome.Crash, "stack overflow: a goroutine's stack exceeded 64MiB"},
+		{"memory", "memory", outcome.Memory, "out of memory: limit 512MiB"},
 		{"threads", fmt.Sprint("threads ", maxThreads(runtime.GOMAXPROCS(0))), outcome.Crash, "thread exhaustion"},
 		{"timeout", "wait", outcome.Timeout, "timed out after 100ms"},
 		{"ignores-cancellation", "sleep 1h", outcome.Timeout, "timed out after 100ms"},

@@ -147,10 +147,10 @@ func TestCodeDoesNotGetTheSupplementForLoading(t *testing.T) {
 	n := startNotebook(t)
 	n.mustRun(0, "x := make([]int, 10_000_000)")
 	n.move()
-	wantLimit(t, n.run(0, runaway), "256 MiB")
-	wantLimit(t, n.run(32*mib, runaway), "32 MiB")
+	wantLimit(t, n.run(0, runaway), "256MiB")
+	wantLimit(t, n.run(32*mib, runaway), "32MiB")
 	n.mustRun(0, "len(x)")
-	wantLimit(t, n.run(0, runaway), "256 MiB")
+	wantLimit(t, n.run(0, runaway), "256MiB")
 }
 
 func TestChildOfAShrunkNamespaceEnds(t *testing.T) {

@@ -70,12 +70,12 @@ func TestMemoryLimitBelongsToTheAttempt(t *testing.T) {
 			}{
 				{2048 * mib, 2048 * mib, ""},
 				{2048 * mib, 1, ""},
-				{0, 1100 * mib, "1 GiB"},
+				{0, 1100 * mib, "1GiB"},
 				{0, 700 * mib, ""},
 				{0, 800 * mib, ""},
 				{0, 220 * mib, ""},
 				{64 * mib, 64 * mib, ""}, // the garbage in the last child would leave no memory for this
-				{64 * mib, 210 * mib, "64 MiB"},
+				{64 * mib, 210 * mib, "64MiB"},
 				{mib, 1, ""},
 				{0, 300 * mib, ""},
 				{1500e6, 2100e6, "1500MB"},
@@ -92,9 +92,9 @@ func TestMemoryLimitInANamespace(t *testing.T) {
 		return func(a *api.Assign) { a.Namespace, a.Epoch, a.Load = "s", 1, load }
 	}
 	wantLimit(t, l.ask(memoryOf(2048*mib), "x := len(make([]byte, 1500<<20)) >> 20", in(loadOf(0, 0))), "")
-	wantLimit(t, l.ask(nil, "x += len(make([]byte, x<<20))", in(nil)), "1 GiB")
+	wantLimit(t, l.ask(nil, "x += len(make([]byte, x<<20))", in(nil)), "1GiB")
 	// No collection can free this array, so the child always asks for memory to store its variables.
-	wantLimit(t, l.ask(nil, "kept := make([]byte, x<<20)[:1:1]", in(nil)), "1 GiB")
+	wantLimit(t, l.ask(nil, "kept := make([]byte, x<<20)[:1:1]", in(nil)), "1GiB")
 	if c := l.ask(memoryOf(2048*mib), "len(make([]byte, x<<20)) >> 20", in(nil)); string(c.Outcome.Value) != "1500" {
 		t.Errorf("%v", c)
 	}
@@ -134,7 +134,7 @@ func TestNeighbourSurvivesExhaustedMemory(t *testing.T) {
 	l.send(l.inPrivate("neighbour", "wait"))
 	l.awaitStarted("neighbour")
 	c := l.ask(memoryOf(400*mib), "memory")
-	wantLimit(t, c, "400 MiB")
+	wantLimit(t, c, "400MiB")
 	if u := c.Usage; u.Cpu <= 0 || u.PeakMemory <= 0 || u.PeakMemory > 700*mib {
 		t.Errorf("the attempt has used %v", u)
 	}
@@ -149,7 +149,7 @@ func TestResidentMemoryIsLimited(t *testing.T) {
 	l := startOffering(t, nil)
 	for _, rest := range []string{"value 1", "sleep 1h"} {
 		c := l.ask(memoryOf(32*mib), fmt.Sprint("use ", 80*mib, "\n", rest))
-		wantLimit(t, c, "32 MiB")
+		wantLimit(t, c, "32MiB")
 		if c.Usage.PeakMemory < 64*mib {
 			t.Errorf("the attempt has used %v", c.Usage)
 		}

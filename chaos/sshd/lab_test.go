@@ -103,6 +103,23 @@ Host unusual
 	StdinNull yes
 	SessionType none
 	ForkAfterAuthentication yes
+Host quiet-*
+	LogLevel QUIET
+Host quiet-gate quiet-refusing
+	HostName 10.77.0.1
+Host quiet-*
+	HostName 10.77.0.3
+Host quiet-refusing quiet-locked
+	User stranger
+Host quiet-jump
+	ProxyJump quiet-refusing:22
+Host quiet-jumps
+	ProxyJump quiet-refusing,lab3
+Host quiet-command
+	ProxyCommand ssh -W %h:%p quiet-refusing
+Host quiet-open
+	ProxyJump quiet-gate,%r@lab3:22
+	ControlPath ~/.ssh/shared-%C
 Host closed
 	HostName 10.77.0.100
 `

@@ -117,6 +117,24 @@ func TestHosts(t *testing.T) {
 }
 
 // The jump host lab1 asks the user "stranger" for a password.
+func TestQuietSSHRepeatsNoRefusedLogin(t *testing.T) {
+	l := newLab(t)
+	l.startHost(1)
+	l.startHost(3)
+	dir := l.startFarm()
+	refusals := func() int { return strings.Count(textOf("/mnt/log1")+textOf("/mnt/log3"), "Invalid user stranger") }
+	for _, host := range []string{"quiet-locked", "quiet-jump", "quiet-jumps", "quiet-command"} {
+		before := refusals()
+		c := l.start(dir, "run --label via=ssh --ssh "+host+" -- true")
+		if c.Wait() == nil || !strings.Contains(textOf(c.errs), "Permission denied") || refusals() != before+1 {
+			t.Errorf("%s has refused %d logins: %s", host, refusals()-before, textOf(c.errs))
+		}
+	}
+	if out := l.finish(l.start(dir, "run --label via=ssh --ssh quiet-open -- hostname")); out != "lab3\n" {
+		t.Errorf("the host behind two jump hosts has printed %q", out)
+	}
+}
+
 func TestJumpHostGetsNoPassword(t *testing.T) {
 	l := newLab(t)
 	l.startHost(1)

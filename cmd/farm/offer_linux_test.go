@@ -31,8 +31,8 @@ func TestWorkerEnforcesItsOffer(t *testing.T) {
 	if !raceBuild() {
 		const twoGiB = "len(make([]byte, 2<<30)) >> 20"
 		u.want(0, "2048", "submit", "--memory", "2GiB", "-c", twoGiB)
-		u.want(exitFailed, "limit 1 GiB; ask for more with --memory", "submit", "--cpus", "1", "-c", twoGiB)
-		u.want(exitFailed, "limit 100 MiB; ask for more with --memory", "submit", "--memory", "100MiB", "-c", "len(make([]byte, 400<<20))")
+		u.want(exitFailed, "limit 1GiB; ask for more with --memory", "submit", "--cpus", "1", "-c", twoGiB)
+		u.want(exitFailed, "limit 100MiB; ask for more with --memory", "submit", "--memory", "100MiB", "-c", "len(make([]byte, 400<<20))")
 	}
 	both := u.want(0, "", "submit", "--detach", "--resource", "gpu=2", "-c", readsResources)
 	if attempt := u.want(0, "", "task", "show", "-o", "{{.state}} {{.attempt}}", occupant); attempt != "running 1" {

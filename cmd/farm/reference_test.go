@@ -96,6 +96,7 @@ func TestFieldsOfJSON(t *testing.T) {
 		"[Go template](https://pkg.go.dev/text/template) that uses the same names: `farm task list -o '{{.id}} {{.state}}'`.\n" +
 		"`{{json .value}}` prints any value as JSON, and `{{join \", \" .causes}}` prints a list as text.\n\n" +
 		"- An optional field is missing in JSON while it is empty. In a template it is then empty; an unknown name is an error.\n" +
+		"- Numbers compare as numbers, also whole ones with fractions: `{{if gt .value 2.5}}`. Beside a number, a text such as the output `42` counts as one. In a condition, 0 is false.\n" +
 		"- Later releases keep the names and can add new ones.\n" +
 		"- Times are RFC 3339 in UTC, with nanoseconds.\n")
 	covered := map[string]bool{}

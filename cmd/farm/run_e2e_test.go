@@ -236,7 +236,7 @@ func (f commandFarm) testAdvice(t *testing.T) {
 }
 
 func (f commandFarm) testOutputLimit(t *testing.T) {
-	f.run(t, "", "run -- head -c 67108865 /dev/zero").has(t, exitRefused, "limit of 64 MiB", "--out-dir")
+	f.run(t, "", "run -- head -c 67108865 /dev/zero").has(t, exitRefused, "limit of 64MiB", "--out-dir")
 }
 
 func (f commandFarm) testFailures(t *testing.T) {

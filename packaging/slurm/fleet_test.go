@@ -267,6 +267,7 @@ func testFleets(c cluster) {
 		"own": testOwnLikeSbatch, "own-life": testOwnAcrossCommands, "own-map": testOwnMap, "own-sick": testOwnOnBrokenMachine, "worker-sick": testWorkerOnBrokenMachine,
 		"signal": testWarningSignal, "binding": testBinding, "backfill": testBackfill, "queued-sick": testQueuedForBrokenMachine,
 		"loop": testLoopThroughAllocations, "loop-grows": testLoopGetsAllocations,
+		"limit-extended": testExtended, "limit-late": testExtendedLate, "limit-none": testUnlimited, "limit-suspended": testSuspended, "limit-shortened": testShortened,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -216,6 +216,9 @@ func TestNoWaitForDeadWorkers(t *testing.T) {
 			w.r.NodeEnded = func(node string) bool { return node == "n" }
 		}, 0},
 		"drained before": {&api.Hello{}, func(w *waiting) { w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true}) }, times.Lease},
+		"drained in its own allocation": {&api.Hello{Has: []string{"label:slurm-allocation=own"}}, func(w *waiting) {
+			w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true})
+		}, age},
 		"drained later": {&api.Hello{}, func(w *waiting) {
 			w.pass(age/2, false)
 			w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true})

@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,16 +13,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/go-logr/logr"
+	"go.opentelemetry.io/otel"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
-
-	"farm/internal/credential"
 )
 
-// The SDK reads most OTEL_* variables itself. It prints invalid values, which can be secret, and
-// some of them end the process. So this file leaves it only variables that are valid.
+// The SDK reads most OTEL_* variables itself. This file reads those that decide whether and which tasks
+// are traced, and the sizes with which the SDK would end the process.
 
 const (
 	otlpPrefix      = "OTEL_EXPORTER_OTLP_"
@@ -36,7 +33,6 @@ const (
 type inherited struct {
 	exactEndpoint bool // the endpoint gets no path
 	ignoreParents bool // TraceConfig.Sample also applies to tasks whose submitter has a trace
-	tls           *tls.Config
 }
 
 func (c *TraceConfig) encrypted() bool {
@@ -45,8 +41,8 @@ func (c *TraceConfig) encrypted() bool {
 
 // AdoptEnvironment applies OpenTelemetry's variables. Endpoint overrides them if it is set, and
 // Sample if keepSample is true. The variables may be meant for other programs, so an invalid one
-// only causes a warning, which never contains its value. AdoptEnvironment changes the environment
-// of the process, so call it only once.
+// is no error. AdoptEnvironment silences the SDK for the whole process, because the complaints
+// of the SDK can contain a secret value.
 func (c *TraceConfig) AdoptEnvironment(keepSample bool, log *slog.Logger) {
 	e := environment{log}
 	if c.Endpoint == "" {
@@ -59,18 +55,8 @@ func (c *TraceConfig) AdoptEnvironment(keepSample bool, log *slog.Logger) {
 	if sample, ignoreParents, set := e.sampler(); set && !keepSample {
 		c.Sample, c.env.ignoreParents = sample, ignoreParents
 	}
-	if c.encrypted() {
-		c.env.tls = e.tls()
-	}
-	unset("OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG")
-	for _, name := range []string{"ENDPOINT", "INSECURE", "CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"} {
-		unset(otlpNames(name)...)
-	}
-	for _, v := range sdkVariables {
-		for _, name := range v.names {
-			_ = os.Setenv(name, e.read(v.parse, name)) // an empty value means the default
-		}
-	}
+	otel.SetLogger(logr.Discard())
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {})) // loggingExporter reports lost spans
 }
 
 // batching returns the size of the queue of spans, and the options of the SDK that empty it. The SDK
@@ -89,29 +75,9 @@ func (e environment) batching() (queue int, options []sdktrace.BatchSpanProcesso
 		sdktrace.WithBatchTimeout(time.Duration(delay) * time.Millisecond)}
 }
 
-// sdkVariables are the variables that the SDK applies.
-var sdkVariables = []struct {
-	parse parser
-	names []string
-}{
-	{parseHeaders, otlpNames("HEADERS")},
-	{oneOf("gzip", "none"), otlpNames("COMPRESSION")},
-	{wholeNumber(0, math.MaxInt32), append(otlpNames("TIMEOUT"), "OTEL_BSP_EXPORT_TIMEOUT",
-		"OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_ATTRIBUTE_COUNT_LIMIT", "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT",
-		"OTEL_SPAN_EVENT_COUNT_LIMIT", "OTEL_SPAN_LINK_COUNT_LIMIT", "OTEL_EVENT_ATTRIBUTE_COUNT_LIMIT", "OTEL_LINK_ATTRIBUTE_COUNT_LIMIT")},
-	{parseAttributes, []string{"OTEL_RESOURCE_ATTRIBUTES"}},
-	{parseText, []string{"OTEL_SERVICE_NAME"}},
-}
-
 // otlpNames returns the variables of a setting of the exporter, the stronger one first.
 func otlpNames(setting string) []string {
 	return []string{otlpPrefix + "TRACES_" + setting, otlpPrefix + setting}
-}
-
-func unset(names ...string) {
-	for _, name := range names {
-		_ = os.Unsetenv(name) // cannot fail on Unix
-	}
 }
 
 // environment reads variables, and logs their mistakes.
@@ -140,7 +106,7 @@ func (e environment) read(parse parser, names ...string) string {
 
 // endpoint returns the complete URL for traces, or "" if the variables ask for none.
 func (e environment) endpoint() string {
-	own, base := e.read(parseText, otlpPrefix+"TRACES_ENDPOINT"), e.read(parseText, otlpPrefix+"ENDPOINT")
+	own, base := e.read(anyText, otlpPrefix+"TRACES_ENDPOINT"), e.read(anyText, otlpPrefix+"ENDPOINT")
 	exporters := strings.Fields(e.read(parseExporters, "OTEL_TRACES_EXPORTER"))
 	otlp := slices.Contains(exporters, "otlp")
 	if own == "" && base == "" && !otlp || e.read(oneOf("true", "false"), "OTEL_SDK_DISABLED") == "true" || slices.Contains(exporters, "none") {
@@ -176,29 +142,6 @@ func (e environment) sampler() (share float64, ignoreParents, set bool) {
 	return share, !parentBased, name != ""
 }
 
-// tls returns the settings for HTTPS, or nil if the defaults apply.
-func (e environment) tls() *tls.Config {
-	var c tls.Config
-	e.read(func(path string) (_ string, err error) {
-		if c.RootCAs, err = credential.ReadRoots(path); err != nil {
-			return "", errors.New("it does not name a readable PEM file with certificates")
-		}
-		return path, nil
-	}, otlpNames("CERTIFICATE")...)
-	e.read(func(path string) (string, error) {
-		pair, err := credential.ReadKeyPair(path, e.read(parseText, otlpNames("CLIENT_KEY")...))
-		if err != nil { // the error would repeat a key that takes the place of a file's name
-			return "", errors.New("it and " + otlpPrefix + "CLIENT_KEY do not name readable PEM files with a certificate and its key")
-		}
-		c.Certificates = []tls.Certificate{*pair}
-		return path, nil
-	}, otlpNames("CLIENT_CERTIFICATE")...)
-	if c.RootCAs == nil && c.Certificates == nil {
-		return nil
-	}
-	return &c
-}
-
 func oneOf(known ...string) parser {
 	return func(value string) (string, error) {
 		value = strings.ToLower(value)
@@ -226,12 +169,7 @@ func parseShare(value string) (string, error) {
 	return "", errors.New("it is not a number from 0 to 1")
 }
 
-func parseText(value string) (string, error) {
-	if !utf8.ValidString(value) {
-		return "", errors.New("it is not UTF-8")
-	}
-	return value, nil
-}
+func anyText(value string) (string, error) { return value, nil }
 
 // parseExporters returns the known names in a list, separated by spaces.
 func parseExporters(value string) (_ string, err error) {
@@ -241,42 +179,6 @@ func parseExporters(value string) (_ string, err error) {
 		known, err = append(known, name), cmp.Or(err, unknown)
 	}
 	return strings.TrimSpace(strings.Join(known, " ")), err
-}
-
-// parsePair splits an entry of the form name=value, and decodes the value.
-func parsePair(entry string) (name, value string, ok bool) {
-	name, value, ok = strings.Cut(entry, "=")
-	value, err := url.PathUnescape(value)
-	name = strings.TrimSpace(name)
-	return name, strings.TrimSpace(value), ok && err == nil && name != ""
-}
-
-var headerName = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
-
-// parseHeaders keeps the valid entries of a list. It encodes them again, because the SDK would not trim an encoded line break.
-func parseHeaders(list string) (_ string, err error) {
-	var valid []string
-	for i, entry := range strings.Split(list, ",") {
-		if name, value, ok := parsePair(entry); ok && headerName.MatchString(name) && !strings.ContainsFunc(value, unicode.IsControl) {
-			valid = append(valid, name+"="+url.PathEscape(value))
-		} else if strings.TrimSpace(entry) != "" && err == nil {
-			err = fmt.Errorf("entry %d does not have the form name=value, with %%25 for a percent sign", i+1)
-		}
-	}
-	return strings.Join(valid, ","), err
-}
-
-// parseAttributes refuses a whole list because of one invalid entry, as the specification asks.
-func parseAttributes(list string) (string, error) {
-	var valid []string
-	for i, entry := range strings.Split(list, ",") {
-		if name, value, ok := parsePair(entry); ok && utf8.ValidString(name) && utf8.ValidString(value) {
-			valid = append(valid, entry)
-		} else if strings.TrimSpace(entry) != "" {
-			return "", fmt.Errorf("entry %d does not have the form name=value, in UTF-8 and with %%25 for a percent sign", i+1)
-		}
-	}
-	return strings.Join(valid, ","), nil
 }
 
 // newConcealer returns a function that removes secrets from the error of an export. The path of an

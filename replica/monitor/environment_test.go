@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel"
 	"pgregory.net/rapid"
 
@@ -117,7 +119,7 @@ func TestVariablesReachTheCollector(t *testing.T) {
 		t.Fatal(err)
 	}
 	setOnly(t, "X_TRACES_ENDPOINT="+server.URL, "X_CERTIFICATE="+roots, "X_INSECURE=true", "X_COMPRESSION=GZIP", "X_TIMEOUT=0", "BSP_EXPORT_TIMEOUT=0",
-		"X_HEADERS=general=1", "X_TRACES_HEADERS=wrong: entry, key = a%2Cb%0a", "SERVICE_NAME=chosen", "RESOURCE_ATTRIBUTES=zone=far%20west,")
+		"X_HEADERS=general=1", "X_TRACES_HEADERS=wrong: entry, key = a%2Cb", "SERVICE_NAME=chosen", "RESOURCE_ATTRIBUTES=zone=far%20west,")
 	log, err := export(t, "", true)
 	if err != nil || len(seen) == 0 {
 		t.Fatalf("%v, log: %s", err, log)
@@ -127,9 +129,6 @@ func TestVariablesReachTheCollector(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %s in %s", want, got)
 		}
-	}
-	if strings.Count(log, "\n") != 1 || !strings.Contains(log, "TRACES_HEADERS") || !strings.Contains(log, "entry 1 ") {
-		t.Errorf("log: %s", log)
 	}
 }
 
@@ -186,16 +185,16 @@ func TestSamplerFromVariables(t *testing.T) {
 	}
 }
 
-// No value of a variable prevents traces or reaches the log, even if the collector repeats it.
+// No value of a variable stops a node or reaches the log, even if the collector repeats it.
 func TestAnyValuesOfVariables(t *testing.T) {
 	const secret = "s3cr3t"
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprint("refused ", r.Header), http.StatusUnauthorized)
 	}))
 	defer server.Close()
-	var complaints []error
-	defer otel.SetErrorHandler(otel.GetErrorHandler())
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { complaints = append(complaints, err) }))
+	var printed strings.Builder // the SDK's default handler of errors uses package log
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&printed)
 	names := strings.Fields(`X_HEADERS X_TRACES_HEADERS X_COMPRESSION X_CERTIFICATE X_CLIENT_CERTIFICATE X_CLIENT_KEY X_INSECURE X_PROTOCOL X_ENDPOINT
 		BSP_MAX_QUEUE_SIZE BSP_MAX_EXPORT_BATCH_SIZE BSP_SCHEDULE_DELAY RESOURCE_ATTRIBUTES SERVICE_NAME TRACES_SAMPLER TRACES_SAMPLER_ARG
 		SPAN_ATTRIBUTE_COUNT_LIMIT ATTRIBUTE_VALUE_LENGTH_LIMIT SPAN_LINK_COUNT_LIMIT SDK_DISABLED TRACES_EXPORTER`)
@@ -206,10 +205,10 @@ func TestAnyValuesOfVariables(t *testing.T) {
 			settings = append(settings, name+"="+strings.Join(rapid.SliceOfN(pieces, 1, 4).Draw(r, name), ""))
 		}
 		setOnly(r, settings...)
-		complaints = nil
-		log, err := export(t, server.URL+"/"+secret, true)
-		if err != nil || strings.Contains(log, secret) || !strings.Contains(log, "401 Unauthorized") || len(complaints) > 0 {
-			r.Fatalf("%q: %v, the SDK says %v, log: %s", settings, err, complaints, log)
+		otel.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(&printed, &slog.HandlerOptions{Level: slog.LevelError})))
+		logged, err := export(t, server.URL+"/"+secret, true)
+		if err != nil || strings.Contains(logged, secret) || !strings.Contains(logged, "cannot export traces") || printed.Len() > 0 {
+			r.Fatalf("%q: %v, the SDK says %q, log: %s", settings, err, &printed, logged)
 		}
 	})
 }

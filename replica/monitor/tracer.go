@@ -91,8 +91,8 @@ func NewTracer(c TraceConfig, node, version string, logTime func() int64, log *s
 		log.Warn("this node sends traces without the query of their endpoint: put keys into OTEL_EXPORTER_OTLP_HEADERS")
 	}
 	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(c.Endpoint)}
-	if c.env.tls != nil || !c.encrypted() { // the SDK refuses http:// if the environment has a certificate
-		options = append(options, otlptracehttp.WithTLSClientConfig(c.env.tls))
+	if !c.encrypted() { // the SDK refuses http:// if the environment has a certificate
+		options = append(options, otlptracehttp.WithTLSClientConfig(nil))
 	}
 	exporter, err := otlptracehttp.New(context.Background(), options...)
 	if err != nil {

@@ -13,6 +13,9 @@ import (
 	"strings"
 )
 
+// EndVariable has the end of an allocation, in Unix seconds. A worker keeps it up to date in its own environment.
+const EndVariable = "SLURM_JOB_END_TIME"
+
 // wrapper begins the name of a variable whose value is another variable.
 const wrapper = "FARM_BATCH_"
 

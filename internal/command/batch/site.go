@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"farm/internal/base/sys/mountinfo"
 )
 
 // ScratchVariable names a folder that the site makes for a job, and removes with it.
@@ -62,12 +64,10 @@ func findSitePaths(env, wrapped variables, known string) (paths []SitePath) {
 
 // JobMounts returns the places in the text of /proc/self/mountinfo at which the site has mounted a folder of the job. Slurm's
 // job_container/tmpfs does that for /tmp.
-func (a *Allocation) JobMounts(mountinfo string) (places []string) {
-	for line := range strings.Lines(mountinfo) {
-		const source, place = 3, 4
-		fields := strings.Fields(line)
-		if len(fields) > place && strings.Contains(fields[source]+"/", "/"+a.ID()+"/") && a.ID() != "" {
-			places = append(places, fields[place])
+func (a *Allocation) JobMounts(mounts string) (places []string) {
+	for m := range mountinfo.Parse(mounts) {
+		if strings.Contains(m.Root+"/", "/"+a.ID()+"/") && a.ID() != "" {
+			places = append(places, m.Point)
 		}
 	}
 	return places

@@ -3,6 +3,8 @@ package here
 import (
 	"slices"
 	"strings"
+
+	"farm/internal/base/sys/mountinfo"
 )
 
 // storage is a class of file systems.
@@ -45,11 +47,9 @@ func classify(kind string, options []string) storage {
 // classifyDevice returns the class of the file system with a device number such as "0:52". mounts has the form of
 // /proc/self/mountinfo. A device without a mount is a subvolume or a layer of a local file system.
 func classifyDevice(mounts, device string) storage {
-	for line := range strings.Lines(mounts) {
-		before, after, _ := strings.Cut(line, " - ")
-		mount, system := strings.Fields(before), strings.Fields(after)
-		if len(mount) > 2 && mount[2] == device && len(system) > 1 {
-			return classify(system[0], strings.Split(system[len(system)-1], ","))
+	for m := range mountinfo.Parse(mounts) {
+		if m.Device == device {
+			return classify(m.Type, m.Options)
 		}
 	}
 	return localDisk

@@ -14,6 +14,7 @@
 package faketime
 
 import (
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -22,6 +23,7 @@ import (
 	"farm/internal/base/net/hosts"
 	"farm/internal/base/sys/clock"
 	"farm/internal/dev/memnet"
+	"farm/internal/dev/tier"
 )
 
 // settleTime is the time in which the goroutines of a test must end after its cleanup.
@@ -35,6 +37,12 @@ var network atomic.Pointer[memnet.Network]
 func Test(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("FARM_TEST_FAKE_TIME", "1") // nothing reads it, but package testing now refuses t.Parallel
+	if tier.IsRace {
+		// The runtime gives all timers of a bubble one context of the race detector. But a goroutine that receives
+		// from an expired timer runs that timer on its own thread, and two threads in one context crash the
+		// detector with "ThreadSanitizer: CHECK failed". With one processor, only one thread runs a timer at a time.
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	}
 	n := new(memnet.Network)
 	network.Store(n)
 	defer network.Store(nil)

@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"farm/internal/base/sys/mountinfo"
 )
 
 // GroupMemory returns the lowest memory limit of this process's control groups and their parents, in bytes.
@@ -52,35 +54,29 @@ func lower(a, b int64) int64 {
 	return a
 }
 
-var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-
 // groupFolders returns the folders of this process's groups that can have a controller, with those of their
 // parents. A container often mounts only its own group, whose path then is the root of the mount.
 func groupFolders(root fs.FS, controller string) (dirs []string) {
-	has := func(list string) bool { return slices.Contains(strings.Split(list, ","), controller) }
 	groups := map[string]string{} // by the type of the file system
 	for line := range strings.SplitSeq(readFile(root, "proc/self/cgroup"), "\n") {
 		switch f := strings.SplitN(line, ":", 3); { // number, controllers, path
 		case len(f) < 3:
 		case f[1] == "":
 			groups["cgroup2"] = f[2]
-		case has(f[1]):
+		case slices.Contains(strings.Split(f[1], ","), controller):
 			groups["cgroup"] = f[2]
 		}
 	}
-	for line := range strings.SplitSeq(readFile(root, "proc/self/mountinfo"), "\n") {
-		before, after, _ := strings.Cut(line, " - ")
-		mount, system := strings.Fields(before), strings.Fields(after)
-		if len(mount) < 5 || len(system) < 3 || groups[system[0]] == "" || system[0] == "cgroup" && !has(system[2]) {
+	for m := range mountinfo.Parse(readFile(root, "proc/self/mountinfo")) {
+		if groups[m.Type] == "" || (m.Type == "cgroup" && !slices.Contains(m.Options, controller)) {
 			continue
 		}
-		top, point := strings.TrimSuffix(mountEscapes.Replace(mount[3]), "/"), mountEscapes.Replace(mount[4])
-		group, below := strings.CutPrefix(groups[system[0]]+"/", top+"/")
+		group, below := strings.CutPrefix(groups[m.Type]+"/", strings.TrimSuffix(m.Root, "/")+"/")
 		if !below {
 			continue
 		}
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
-			dirs = append(dirs, path.Join(".", point, group))
+			dirs = append(dirs, path.Join(".", m.Point, group))
 			if group == "/" {
 				break
 			}

@@ -94,8 +94,10 @@ type Agent struct {
 	held      int   // running attempts whose code has ended, see Hold
 	resized   bool  // the leader has been told another number of slots
 	lastBegun bool  // see StartNoMore
+	endMoved  bool  // the last Hello has an outdated lifetime
 	isolation string
 	connected bool
+	drainEnds time.Time // when the timeout of a drain is over
 	awaySince time.Time // when the agent lost the leader; zero while it has one
 	lease     time.Duration
 	maxBundle int64         // size up to which the leader takes a bundle in its report

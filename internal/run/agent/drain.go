@@ -18,14 +18,16 @@ const HandOverTime = leaderTimeout + settleTimeout + finalSendTimeout
 // drain returns the waiting attempts, and lets the running ones and their uploads finish within the timeout.
 // Loops have the same time to store the drafts. Then it returns the rest, and waits until the leader has the reports.
 func (g *Agent) drain(timeout time.Duration) {
-	over := time.Now().Add(timeout)
+	g.mu.Lock()
+	g.drainEnds = time.Now().Add(timeout)
+	g.mu.Unlock()
 	g.beginDrain()
-	isDone := g.waitWithinLifetime(over, func() bool { return g.idle() && !g.tracker.HasDrafts() })
+	isDone := g.waitWithinDrain(func() bool { return g.idle() && !g.tracker.HasDrafts() })
 	g.dropDrafts()
 	if !isDone {
 		g.interrupt(DrainOver)
 	}
-	g.waitWithinLifetime(over, func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
+	g.waitWithinDrain(func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
 	last := time.Now().Add(leaderTimeout)
 	g.waitUntil(leaderTimeout, func() bool { return g.held == 0 })
 	g.waitUntil(min(timeout, time.Until(last)), g.canHandOver)

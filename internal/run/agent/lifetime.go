@@ -14,6 +14,15 @@ func (g *Agent) EndBy(t time.Time) {
 	g.signalDrain()
 }
 
+// MoveEnd adds d to Config.Ends, which must be set, and to the time that remains of a drain. The agent then opens a new
+// stream, whose Hello tells the leader. The caller must not hold the lock.
+func (g *Agent) MoveEnd(d time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.cfg.Ends, g.drainEnds, g.endMoved = g.cfg.Ends.Add(d), g.drainEnds.Add(d), true
+	g.signalDrain()
+}
+
 // lifetime returns the time until Config.Ends as in api.Hello, where 0 means no limit. The caller must hold
 // the lock.
 func (g *Agent) lifetime() int64 {
@@ -29,17 +38,16 @@ func (g *Agent) outlasts(a *attempts.Attempt) bool {
 	return a.Assign.Duration > 0 && !g.cfg.Ends.IsZero() && a.Assign.Duration > g.lifetime()
 }
 
-// waitWithinLifetime is like waitUntil, but gives up at the earlier one of a deadline and Config.Ends, which can
-// change meanwhile.
-func (g *Agent) waitWithinLifetime(deadline time.Time, done func() bool) (ok bool) {
-	var ends time.Time // as the last check has seen it
+// waitWithinDrain is like waitUntil, but gives up at the end of the drain or at Config.Ends. Both can change meanwhile.
+func (g *Agent) waitWithinDrain(done func() bool) (ok bool) {
+	var limit time.Time // as the last check has seen it
 	for changed := true; changed && !ok; {
-		limit := deadline
-		if !ends.IsZero() && ends.Before(limit) {
-			limit = ends
-		}
 		g.waitUntil(time.Until(limit), func() bool {
-			ok, changed, ends = done(), !g.cfg.Ends.Equal(ends), g.cfg.Ends
+			current := g.drainEnds
+			if !g.cfg.Ends.IsZero() && g.cfg.Ends.Before(current) {
+				current = g.cfg.Ends
+			}
+			ok, changed, limit = done(), !current.Equal(limit), current
 			return ok || changed
 		})
 	}

@@ -76,6 +76,28 @@ func TestDrainReturnsRunningAttempts(t *testing.T) {
 	})
 }
 
+func TestMovedEndProlongsADrainAndReachesTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Ends, c.DrainTimeout = time.Now().Add(time.Minute), time.Minute })
+		s := r.run(r.manual("x"))
+		s.say(assign("solver", "x"))
+		r.expect("start solver as x")
+		r.cancel()
+		<-r.Stopping()
+		r.MoveEnd(time.Hour)
+		s.say()
+		s, hello := r.accept()
+		if got := time.Duration(hello.Lifetime); got < time.Hour {
+			t.Errorf("the lifetime is %v", got)
+		}
+		time.Sleep(time.Hour)
+		r.expectNothing()
+		time.Sleep(time.Minute)
+		r.expect("discard solver")
+		s.awaitReturns("solver")
+	})
+}
+
 func TestDrainWaitsForHeldAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Slots = 3 })

@@ -28,7 +28,7 @@ func (g session) Connected() *api.Hello {
 	h.Paced = true
 	h.ReadSlots = g.readSlots()
 	h.Host = g.cfg.Host
-	h.Lifetime = g.lifetime()
+	h.Lifetime, g.endMoved = g.lifetime(), false
 	h.DrainTimeout = int64(g.cfg.DrainTimeout)
 	return h
 }
@@ -48,11 +48,11 @@ func (g session) Disconnected() {
 
 // Handle implements leaderstream.Endpoint. It carries out all instructions of a message before
 // any further attempt starts. It returns false if the worker lacks data that the leader
-// expects it to have. Then a new stream is necessary.
+// expects it to have, or if its end has moved. Then a new stream is necessary.
 func (g session) Handle(m *api.ToWorker) (ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	ok = true
+	ok = !g.endMoved
 	now := time.Now()
 	g.hear(m, now)
 	for _, i := range m.Instructions {

@@ -141,6 +141,9 @@ func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 	for _, v := range x.allocation.Variables(share) {
 		env = setVariable(env, own, v)
 	}
+	if end := os.Getenv(batch.EndVariable); end != "" { // it may have moved since the start of the worker
+		env = setVariable(env, len(env), batch.EndVariable+"="+end)
+	}
 	for name, path := range x.folders.variables {
 		if hasVariable(env, name) { // a command in a private folder lacks the variables of the site
 			env = setVariable(env, len(env), name+"="+path)

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/base/sys/stack"
 	"farm/internal/command/argv"
+	"farm/internal/resources"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
@@ -371,7 +372,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 }
 
 var errTooMuchOutput = fail(&outcome.Failure{Kind: outcome.Limit, Permanent: true,
-	Message: "standard output is over the limit of " + outcome.FormatSize(argv.MaxOutput), Advice: "let the command write a file, and get that with --out-dir"})
+	Message: "standard output is over the limit of " + resources.FormatSize(argv.MaxOutput), Advice: "let the command write a file, and get that with --out-dir"})
 
 // observe receives all output of the command.
 func (x *execution) observe(stderr bool, data []byte) {

@@ -16,7 +16,7 @@ import (
 func TestFailureNamesTheWorker(t *testing.T) {
 	file := []bundle.Entry{{Name: "a; b"}}
 	for want, err := range map[string]error{
-		"out of memory: limit 1 GiB on worker w; ask for more with --memory": runner.TaskError{Failure: outcome.OutOfMemory(1 << 30)},
+		"out of memory: limit 1GiB on worker w; ask for more with --memory": runner.TaskError{Failure: outcome.OutOfMemory(1 << 30)},
 		"cancelled":          runner.TaskError{Failure: outcome.Stopped()},
 		`"a; b" on worker w`: fmt.Errorf("shared files: %w", &workdir.TaskError{Err: errors.New(`"a; b"`)}),
 		`the input file "a; b" and the shared file "a; b" need the same place in the task's folder on worker w; rename one, or leave one out`: &workdir.TaskError{

@@ -76,24 +76,7 @@ func TimedOut(timeout time.Duration) *Failure {
 
 // OutOfMemory returns the failure of an attempt that has reached its limit.
 func OutOfMemory(limit int64) *Failure {
-	size := resources.FormatSize(limit)
-	if limit%resources.MiB == 0 {
-		size = FormatSize(limit)
-	}
-	return &Failure{Kind: Memory, Message: "out of memory: limit " + size, Advice: "ask for more with --memory"}
-}
-
-// FormatSize formats a number of bytes for people.
-func FormatSize(n int64) string {
-	for _, u := range []struct {
-		shift uint
-		name  string
-	}{{30, "GiB"}, {20, "MiB"}, {10, "KiB"}} {
-		if n >= 1<<u.shift && n%(1<<u.shift) == 0 {
-			return fmt.Sprintf("%d %s", n>>u.shift, u.name)
-		}
-	}
-	return fmt.Sprintf("%d bytes", n)
+	return &Failure{Kind: Memory, Message: "out of memory: limit " + resources.FormatSize(limit), Advice: "ask for more with --memory"}
 }
 
 // SetEnding records a failure in a report, or a success if f is nil.

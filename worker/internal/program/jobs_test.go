@@ -41,5 +41,5 @@ func TestStackFollowsMemory(t *testing.T) {
 	if got := fmt.Sprintf("%s", info.Results); got != "[80000]" {
 		t.Errorf("%s, %v", got, info.Err())
 	}
-	u.expectFailure(u.run(tasks.Task{Call: "Descend", Inputs: encode(200_000), Memory: 256 << 20}), "crash", "stack exceeded 128 MiB")
+	u.expectFailure(u.run(tasks.Task{Call: "Descend", Inputs: encode(200_000), Memory: 256 << 20}), "crash", "stack exceeded 128MiB")
 }

@@ -175,7 +175,7 @@ func TestFailureIsChargedOnlyToItsCall(t *testing.T) {
 		{d.task("bad", "Box.Do", objects.Step{Change: "add", N: 1, Ending: "panic"}), "call", "panic: broken"},
 		{d.task("bad", "Box.Do", objects.Step{Change: "add", N: 1, Ending: "exit"}), "exit", "3"},
 		{d.task("bad", "Box.Linger"), "call", "a goroutine still runs"},
-		{d.task("bad", "Box.Cache", 2000), "memory", "limit 96 MiB"},
+		{d.task("bad", "Box.Cache", 2000), "memory", "limit 96MiB"},
 		{slow, "timeout", "100ms"},
 	} {
 		d.must(d.do("good", objects.Step{Change: "add", N: 1}).Err())

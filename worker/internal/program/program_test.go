@@ -242,7 +242,7 @@ func TestMemory(t *testing.T) {
 		t.Errorf("%v, %+v", info.Err(), info.Usage)
 	}
 	for _, n := range []int{120, 500} { // below and above the limit of the kernel
-		u.expectFailure(touch(n), "memory", "out of memory: limit 64 MiB")
+		u.expectFailure(touch(n), "memory", "out of memory: limit 64MiB")
 	}
 }
 

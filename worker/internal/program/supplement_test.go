@@ -32,7 +32,7 @@ func TestNamespaceExplainsTheMemoryOfItsProcess(t *testing.T) {
 	if process("Table.Use", 80) != first {
 		t.Error("a call within its memory has needed a new process")
 	}
-	u.expectFailure(call("Table.Use", 2000), "memory", "out of memory: limit 96 MiB")
+	u.expectFailure(call("Table.Use", 2000), "memory", "out of memory: limit 96MiB")
 	if loaded := process("Table.Use", 80); process("Table.Use", 80) != loaded {
 		t.Error("the process that has loaded the namespace was replaced")
 	}
@@ -57,7 +57,7 @@ func TestStoringTakesNothingFromTheMemoryOfAMethod(t *testing.T) {
 	}
 	// The kernel permits this amount, and the supplement for storing must not excuse it. The tests share a farm,
 	// and a namespace that another test has filled would explain the memory.
-	u.expectFailure(call("empty-table", "Table.Use", 170), "memory", "out of memory: limit 96 MiB")
+	u.expectFailure(call("empty-table", "Table.Use", 170), "memory", "out of memory: limit 96MiB")
 }
 
 func TestProcessKeepsItsCacheWhileTheNamespaceShrinksALittle(t *testing.T) {

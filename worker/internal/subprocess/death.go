@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/internal/base/text"
+	"farm/internal/resources"
 	"farm/internal/run/sandbox"
 	"farm/worker/internal/outcome"
 )
@@ -120,7 +121,7 @@ func (d *Death) runtimeFailure(memory int64, stack int) *outcome.Failure {
 	case !hasCrashed || d.CrashMessage == nil:
 		return nil
 	case bytes.HasPrefix(d.CrashMessage, stackMessage):
-		return &outcome.Failure{Kind: outcome.Crash, Message: "stack overflow: a goroutine's stack exceeded " + outcome.FormatSize(int64(stack))}
+		return &outcome.Failure{Kind: outcome.Crash, Message: "stack overflow: a goroutine's stack exceeded " + resources.FormatSize(int64(stack))}
 	case lacksMemory(d.CrashMessage):
 		return outcome.OutOfMemory(memory)
 	}

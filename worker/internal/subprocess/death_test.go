@@ -63,7 +63,7 @@ func TestNoMemoryForAThread(t *testing.T) {
 	s.addStderr(c, []byte("printed before\nruntime/cgo: pthread_create failed: Resource temporarily unavailable\nSIGABRT: abort\nPC=0x7f661563deec m=4 sigcode=18446744073709551610\n"))
 	d := &Death{Status: exitRuntime << 8, CrashMessage: cutTrace(c.crashMessage)}
 	f := d.Describe("the cell", 512<<20, 1<<20)
-	if f.Kind != outcome.Memory || !strings.HasPrefix(f.Message, "out of memory: limit 512 MiB") {
+	if f.Kind != outcome.Memory || !strings.HasPrefix(f.Message, "out of memory: limit 512MiB") {
 		t.Errorf("%s: %s", f.Kind, f.Message)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -89,7 +90,7 @@ func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 			j.ID, ways, console.Visible(text.Clip(j.Command, maxShownCommand)))
 	}
 	if n := len(jobs) - maxNamedJobs; n > 0 {
-		f.io.Message(`the same holds for %d other %s; "farm job list" lists all`, n, console.Plural(n, "job"))
+		f.io.Message(`the same holds for %d other %s; "farm job list" lists all`, n, present.Noun(n, "job"))
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -49,7 +49,7 @@ func (a *actions) adviseAfter(ctx context.Context, conn *connect.Connection, o *
 func (a *actions) adviseSubmitted(ctx context.Context, conn *connect.Connection, o *jobOptions, run *tasks.MapRun, job *tasks.Job) {
 	submitted, _ := run.Progress()
 	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
-		submitted, console.Plural(int(submitted), "input"), job.Total, console.Plural(int(job.Total), "task"), job.ID)
+		submitted, present.Noun(int(submitted), "input"), job.Total, present.Noun(int(job.Total), "task"), job.ID)
 	a.tellFailureLimit(job)
 	hasPrivateFolders := o.kind() == kinds.Program || (o.kind() == kinds.Command && !o.Here)
 	if o.KeepFiles {
@@ -107,7 +107,7 @@ func (a *actions) tellEarlierResults(ctx context.Context, conn *connect.Connecti
 	}
 	if j, err := conn.JobHandle(o.ID).Get(ctx); err == nil && j.Done > 0 { // the map itself reports a farm that does not answer
 		a.io.Message("job %s began at %s and keeps %d earlier %s; to compute everything again, use another --id",
-			j.ID, j.Created.Local().Format(time.DateTime), j.Done, console.Plural(int(j.Done), "result"))
+			j.ID, j.Created.Local().Format(time.DateTime), j.Done, present.Noun(int(j.Done), "result"))
 	}
 }
 
@@ -119,7 +119,7 @@ func (a *actions) tellFailureLimit(j *tasks.Job) {
 	case n == 0:
 		a.io.Message("the job stops at the first failed input")
 	default:
-		a.io.Message("the job stops when more than %d %s failed", n, console.Plural(n, "input"))
+		a.io.Message("the job stops when more than %d %s failed", n, present.Noun(n, "input"))
 	}
 }
 
@@ -155,7 +155,7 @@ func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job strin
 
 // discardedText returns the number of a job's discarded files, or "" if there are none.
 func discardedText(j *tasks.Job) string {
-	files := fmt.Sprintf("%d created %s", j.DiscardedFiles, console.Plural(int(j.DiscardedFiles), "file"))
+	files := fmt.Sprintf("%d created %s", j.DiscardedFiles, present.Noun(int(j.DiscardedFiles), "file"))
 	switch {
 	case j.DiscardedFiles > 0 && j.MoreDiscarded:
 		return "at least " + files

@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/datafile"
+	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
 	"farm/tasks"
 )
@@ -82,7 +82,7 @@ func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 			return
 		}
 		if !in.once {
-			in.Streams.Message("the job has %d %s", all.Total, console.Plural(int(all.Total), "input"))
+			in.Streams.Message("the job has %d %s", all.Total, present.Noun(int(all.Total), "input"))
 		}
 		datafile.Head(all.Lines)(yield)
 	}

@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )
@@ -110,7 +111,7 @@ func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
 	}
 	n -= maxIncompleteNotes
 	if n > 0 {
-		a.io.Message("the same holds for %d other %s without a total in DONE", n, console.Plural(n, "job"))
+		a.io.Message("the same holds for %d other %s without a total in DONE", n, present.Noun(n, "job"))
 	}
 }
 
@@ -213,7 +214,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	}
 	line("retries", j.Retries)
 	if j.LeastRetries > 0 {
-		line("each input", fmt.Sprintf("may try again %d %s (--retries)", j.LeastRetries, console.Plural(j.LeastRetries, "time")))
+		line("each input", fmt.Sprintf("may try again %d %s (--retries)", j.LeastRetries, present.Noun(j.LeastRetries, "time")))
 	}
 	line("tasks", j.Total)
 	line("running", j.Running)
@@ -334,7 +335,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	}
 	counts := fmt.Sprintf("%d of %d tasks succeeded", j.Succeeded, j.Total)
 	if n := int(j.FoldFailed - j.FoldCancelled); n > 0 {
-		counts += fmt.Sprintf(", %d %s failed", n, console.Plural(n, "fold"))
+		counts += fmt.Sprintf(", %d %s failed", n, present.Noun(n, "fold"))
 	}
 	if j.Incomplete == "" {
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)

@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/base/text/present"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )
@@ -99,6 +99,6 @@ func (a *actions) printFailures(failed, cancelled []failureRow) {
 		t.Print()
 	}
 	if n := len(cancelled); n > 0 && a.io.OutTerm {
-		a.io.Message("not shown: %d cancelled %s; --json lists all", n, console.Plural(n, "input"))
+		a.io.Message("not shown: %d cancelled %s; --json lists all", n, present.Noun(n, "input"))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -60,7 +60,7 @@ func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, 
 	enough := reachesLimit || runsAllInputs
 	if slots > 0 && !enough {
 		a.io.Message(`-j %d: the workers for this job have only %d %s, and a slot runs one input at a time; --slots of "farm dev" or "farm worker" gives them more`,
-			max(o.Concurrency, 0), slots, console.Plural(slots, "slot"))
+			max(o.Concurrency, 0), slots, present.Noun(slots, "slot"))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/text/plainjson"
+	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
 	"farm/internal/work/wording"
 	"farm/tasks"
@@ -131,7 +132,7 @@ const maxReportedInputs = 10
 
 // failedInputsError returns the error of a job in which n inputs have no result. hasFiles means that they can have files.
 func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
-	count := func(n int) string { return fmt.Sprintf("%d %s", n, console.Plural(n, "input")) }
+	count := func(n int) string { return fmt.Sprintf("%d %s", n, present.Noun(n, "input")) }
 	if r.cancelled == n {
 		return fmt.Errorf("%s cancelled: \"farm job retry %s\" continues the job", count(n), job)
 	}

@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -94,11 +95,11 @@ func (r *resultFile) endError(job string, err error) error {
 	}
 	if n := r.side.failedJoined; n > 0 {
 		all = append(all, fmt.Errorf(`%d joined %s did not succeed: "farm job failures %s" lists the reasons, and "farm job retry %[3]s" runs them again`,
-			n, console.Plural(n, "task"), job))
+			n, present.Noun(n, "task"), job))
 	}
 	if n := r.side.conflicts; n > 0 {
 		all = append(all, fmt.Errorf("%w: %s has %d %s; give the files of each input names of their own",
-			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, console.Plural(n, "file")))
+			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, present.Noun(n, "file")))
 	}
 	if len(all) == 0 {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -22,7 +22,7 @@ func reuseFlag(to *bool) cli.Flag {
 
 // reuseText says how many inputs of a job have got an earlier result.
 func reuseText(j *tasks.Job) string {
-	return fmt.Sprintf("%d %s, computed %d", j.Reused, console.Plural(int(j.Reused), "input"), j.Computed())
+	return fmt.Sprintf("%d %s, computed %d", j.Reused, present.Noun(int(j.Reused), "input"), j.Computed())
 }
 
 // tellOfReuse reports the reused and the computed inputs of a job with --reuse.

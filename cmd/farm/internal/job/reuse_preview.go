@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/datafile"
+	"farm/internal/base/text/present"
 )
 
 // previewReuse prints the first command lines like any preview, and then names each input that would run. It creates no farm.
@@ -72,7 +73,7 @@ func (a *actions) tellWhatRuns(ctx context.Context, o *runOptions, in datafile.I
 		return err
 	}
 	reused := len(inputs) - len(sentences)
-	sentences = append(sentences, fmt.Sprintf("would reuse %d %s, and compute %d", reused, console.Plural(reused, "input"), len(sentences)))
+	sentences = append(sentences, fmt.Sprintf("would reuse %d %s, and compute %d", reused, present.Noun(reused, "input"), len(sentences)))
 	for _, sentence := range append(sentences, run.Doubts()...) {
 		a.io.Message("%s", console.Visible(sentence))
 	}

@@ -13,7 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -46,7 +46,7 @@ func failureLimitText(j *tasks.Job) string {
 	if j.StopAfter == 0 {
 		return "any number of inputs"
 	}
-	return fmt.Sprintf("%d %s (--max-failures)", j.StopAfter-1, console.Plural(j.StopAfter-1, "input"))
+	return fmt.Sprintf("%d %s (--max-failures)", j.StopAfter-1, present.Noun(j.StopAfter-1, "input"))
 }
 
 // untilHangup calls run with a context that SIGHUP ends like SIGTERM, unless the process ignores that signal, as under nohup.

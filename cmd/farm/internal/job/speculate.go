@@ -5,7 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/internal/work/straggler"
 	"farm/tasks"
@@ -46,5 +46,5 @@ func extraWorkText(j *tasks.Job) string {
 		return ""
 	}
 	return fmt.Sprintf("%d second %s for slow inputs, of which %d finished first; the extra work took %s",
-		j.SecondAttempts, console.Plural(int(j.SecondAttempts), "attempt"), j.SecondAttemptsWon, straggler.Rough(j.ExtraTime))
+		j.SecondAttempts, present.Noun(int(j.SecondAttempts), "attempt"), j.SecondAttemptsWon, straggler.Rough(j.ExtraTime))
 }

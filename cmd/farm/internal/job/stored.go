@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/resources"
 	"farm/tasks"
 )
@@ -68,5 +68,5 @@ func keepText(keep time.Duration) string {
 		return keep.String()
 	}
 	days := int(keep / day)
-	return fmt.Sprint(days, " ", console.Plural(days, "day"))
+	return fmt.Sprint(days, " ", present.Noun(days, "day"))
 }

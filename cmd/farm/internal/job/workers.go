@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/straggler"
 	"farm/tasks"
 )
@@ -33,12 +33,12 @@ const summaryTimeout = 5 * time.Second
 
 // workerText describes what a worker has done for a job.
 func workerText(w tasks.JobWorker) string {
-	line := fmt.Sprintf("%s: %d %s done", w.ID, w.Done, console.Plural(int(w.Done), "input"))
+	line := fmt.Sprintf("%s: %d %s done", w.ID, w.Done, present.Noun(int(w.Done), "input"))
 	if w.Done > 0 {
 		line += ", on average in " + straggler.Rough(w.Mean)
 	}
 	if w.Failures > 0 {
-		line += fmt.Sprintf(", %d failed %s", w.Failures, console.Plural(int(w.Failures), "attempt"))
+		line += fmt.Sprintf(", %d failed %s", w.Failures, present.Noun(int(w.Failures), "attempt"))
 	}
 	if w.Rests {
 		line += "; it rests, and gets only a probe now and then"

@@ -12,6 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/command/batch"
 	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/run/agent"
@@ -31,14 +32,12 @@ const outageTimeout = 15 * time.Minute
 // endReserve is the time in which a worker ends after its --drain-timeout.
 const endReserve = agent.HandOverTime + time.Second
 
-// slurmEnd is the variable in which Slurm names the end of an allocation, in Unix seconds.
-const slurmEnd = "SLURM_JOB_END_TIME"
-
 // lifeOptions decide when a worker ends by itself.
 type lifeOptions struct {
 	lifetime time.Duration // 0: no limit
 	idleExit time.Duration // 0: never
 	born     time.Time     // from which lifetime counts; validateLife sets it
+	slurmJob string        // the allocation whose end the lifetime follows; empty if the lifetime is fixed
 }
 
 func (o *lifeOptions) lifeFlags() []cli.Flag {
@@ -52,18 +51,18 @@ func (o *lifeOptions) lifeFlags() []cli.Flag {
 func (o *lifeOptions) validateLife(c *cli.Context) error {
 	o.born = time.Now()
 	err := errors.Join(checkWorkerTime("lifetime", o.lifetime), checkWorkerTime("idle-exit", o.idleExit))
-	text := os.Getenv(slurmEnd)
+	text := os.Getenv(batch.EndVariable)
 	if err != nil || c.IsSet("lifetime") || text == "" {
 		return err
 	}
 	seconds, err := strconv.ParseUint(text, 10, 40)
 	if err != nil {
-		return cmdline.UsageErrorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", slurmEnd, text)
+		return cmdline.UsageErrorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", batch.EndVariable, text)
 	}
 	end := time.Unix(int64(seconds), 0)
-	o.lifetime = min(end.Sub(o.born), maxWorkerTime)
+	o.lifetime, o.slurmJob = min(end.Sub(o.born), maxWorkerTime), os.Getenv("SLURM_JOB_ID")
 	if o.lifetime < minWorkerTime {
-		return cmdline.UsageErrorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", slurmEnd, end.UTC().Format(time.RFC3339))
+		return cmdline.UsageErrorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
@@ -75,20 +74,6 @@ func checkWorkerTime(flag string, d time.Duration) error {
 	return nil
 }
 
-// lastSteps are the times since the start of a worker at which it prepares the end of its lifetime.
-type lastSteps struct {
-	drain    time.Duration // it takes no more tasks
-	handOver time.Duration // it returns the running attempts
-	exit     time.Duration // it ends, whatever it still waits for
-}
-
-// planEnd divides a lifetime. A short one has shorter steps, so that the worker takes tasks for some time.
-func planEnd(lifetime, drainTimeout time.Duration) lastSteps {
-	reserve := min(endReserve, lifetime/4)
-	handOver := lifetime - reserve
-	return lastSteps{drain: handOver - min(drainTimeout, handOver/2), handOver: handOver, exit: lifetime - reserve/5}
-}
-
 // Reasons for which a worker ends by itself.
 var (
 	errLifetime = errors.New("the end of its lifetime is near")
@@ -97,8 +82,10 @@ var (
 
 // serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm refuses it.
 func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
-	ctx, stop := context.WithCancelCause(ctx)
+	wanted, stop := context.WithCancelCause(ctx) // ends for all reasons but the lifetime
 	defer stop(nil)
+	ctx, expire := context.WithCancelCause(wanted)
+	defer expire(nil)
 	defer streams.OnSignal(func(s os.Signal) bool {
 		// SIGTERM can arrive twice without haste: from a batch system, and from a script that passes it on.
 		if ctx.Err() != nil && s == os.Interrupt {
@@ -107,18 +94,20 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 		stop(cmdline.ErrInterrupted)
 		return true
 	})()
-	var exit <-chan time.Time
+	exit := make(chan struct{})
 	if o.lifetime > 0 {
-		steps, age := planEnd(o.lifetime, o.drainTimeout), time.Since(o.born)
-		w.EndBy(o.born.Add(steps.handOver))
-		defer time.AfterFunc(steps.drain-age, func() { stop(errLifetime) }).Stop()
-		exit = time.After(steps.exit - age)
+		life := o.newLifespan(w)
+		w.EndBy(life.steps.handOver)
+		go func() {
+			at := life.follow(wanted, func() { expire(errLifetime) })
+			time.AfterFunc(time.Until(at), func() { close(exit) })
+		}()
 		o.log.Info("this worker has a lifetime", "lifetime", o.lifetime.Round(time.Second), "ends", o.born.Add(o.lifetime).Format(time.RFC3339))
-	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(slurmEnd) == "" && !o.tunnel.InAllocation() {
-		o.log.Warn("this worker does not know the end of its allocation: set --lifetime, or " + slurmEnd)
+	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(batch.EndVariable) == "" && !o.tunnel.InAllocation() {
+		o.log.Warn("this worker does not know the end of its allocation: set --lifetime, or " + batch.EndVariable)
 	}
 	if o.idleExit > 0 {
-		go func() { stop(awaitIdleness(ctx, w, o.idleExit)) }()
+		go func() { stop(awaitIdleness(wanted, w, o.idleExit)) }()
 	}
 	ended := make(chan error, 1)
 	// The drain begins after its announcement, which a worker without tasks could otherwise overtake.
@@ -156,10 +145,7 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 // endReason describes why the context of a worker has ended.
 func endReason(ctx context.Context) string {
 	cause := context.Cause(ctx)
-	switch {
-	case cause == nil: // the process stood still beyond the last steps
-		cause = errLifetime
-	case errors.Is(cause, cmdline.ErrInterrupted):
+	if errors.Is(cause, cmdline.ErrInterrupted) {
 		return "it was asked to stop"
 	}
 	return cause.Error()

@@ -1,16 +1,21 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"farm/internal/command/batch"
 	"farm/tasks"
 	"farm/worker"
 )
@@ -35,7 +40,7 @@ func TestLifetimeSettings(t *testing.T) {
 		{args: "--lifetime 8785h", mistake: "--lifetime must be"},
 		{args: "--idle-exit -1s", mistake: "--idle-exit must be"},
 	} {
-		t.Setenv(slurmEnd, c.slurm)
+		t.Setenv(batch.EndVariable, c.slurm)
 		var o lifeOptions
 		err := (&cli.App{Writer: io.Discard, Flags: o.lifeFlags(), Action: o.validateLife}).Run(strings.Fields("farm " + c.args))
 		if (err == nil) != (c.mistake == "") || err != nil && !strings.Contains(err.Error(), c.mistake) || err == nil && o.lifetime.Round(time.Hour).Hours() != c.hours {
@@ -45,15 +50,70 @@ func TestLifetimeSettings(t *testing.T) {
 }
 
 func TestPlanEnd(t *testing.T) {
-	if got, want := planEnd(time.Hour, time.Minute), (lastSteps{58*time.Minute + 55*time.Second, time.Hour - 5*time.Second, time.Hour - time.Second}); got != want {
+	born := time.Now()
+	end := born.Add(time.Hour)
+	if got, want := planEnd(born, time.Hour, time.Minute), (lastSteps{end.Add(-65 * time.Second), end.Add(-5 * time.Second), end.Add(-time.Second)}); got != want {
 		t.Errorf("%v, want %v", got, want)
 	}
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
 		lifetime, timeout := minWorkerTime+time.Duration(r.Int64N(int64(maxWorkerTime))>>r.IntN(40)), 1+time.Duration(r.Int64()>>(1+r.IntN(62)))
-		if s := planEnd(lifetime, timeout); s.drain < lifetime/3 || s.drain >= s.handOver || s.handOver-s.drain > timeout || s.handOver >= s.exit || s.exit >= lifetime {
+		s := planEnd(born, lifetime, timeout)
+		drain, handOver, exit := s.drain.Sub(born), s.handOver.Sub(born), s.exit.Sub(born)
+		if drain < lifetime/3 || drain >= handOver || handOver-drain > timeout || handOver >= exit || exit >= lifetime {
 			t.Errorf("a lifetime of %v with a timeout of %v has the steps %v", lifetime, timeout, s)
 		}
+	}
+}
+
+// Each worker begins with a lifetime of an hour, and drains for a minute.
+func TestLifetimeFollowsTheAllocation(t *testing.T) {
+	const never = 0
+	for name, c := range map[string]struct {
+		at, limit time.Duration // of the change; a negative limit means that Slurm no longer answers
+		suspended time.Duration // during the first question after the change
+		stopAt    time.Duration
+		want      string // the ages at the drain and at the return of the attempts
+	}{
+		"unchanged":                {limit: time.Hour, want: "58m55s 59m55s"},
+		"extended":                 {at: 58 * time.Minute, limit: 2 * time.Hour, want: "1h58m55s 1h59m55s"},
+		"extended in the drain":    {at: 59*time.Minute + 50*time.Second, limit: 2 * time.Hour, want: "58m55s 1h59m55s"},
+		"stopped in a long drain":  {at: 59 * time.Minute, limit: 2 * time.Hour, stopAt: 70 * time.Minute, want: "58m55s 1h11m0s"},
+		"unlimited":                {limit: never, want: "8783h58m55s 8783h59m55s"},
+		"shortened":                {at: time.Minute, limit: 30 * time.Minute, want: "28m55s 29m55s"},
+		"shortened into the past":  {at: 9 * time.Minute, limit: time.Minute, want: "10m0s 10m0s"},
+		"suspended while it asks":  {at: 54 * time.Minute, limit: 2 * time.Hour, suspended: time.Hour, want: "1h58m55s 1h59m55s"},
+		"the controller is silent": {at: time.Minute, limit: -1, want: "58m55s 59m55s"},
+	} {
+		t.Setenv(batch.EndVariable, "")
+		synctest.Test(t, func(t *testing.T) {
+			born := time.Now()
+			l := &lifespan{born: born, lifetime: time.Hour, drainTimeout: time.Minute, steps: planEnd(born, time.Hour, time.Minute), log: slog.New(slog.DiscardHandler)}
+			handOver := l.steps.handOver
+			l.moveEnd = func(d time.Duration) { handOver = handOver.Add(d) }
+			l.askEnd = func(context.Context) (time.Time, error) {
+				switch {
+				case time.Since(born) < c.at:
+					return born.Add(time.Hour), nil
+				case c.suspended > 0:
+					time.Sleep(c.suspended)
+					c.suspended = 0
+					return born.Add(time.Hour), nil
+				case c.limit < 0:
+					return time.Time{}, io.EOF
+				case c.limit == never:
+					return time.Time{}, nil
+				}
+				return born.Add(c.limit), nil
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(c.stopAt, 2*maxWorkerTime))
+			defer cancel()
+			var drain time.Duration
+			exit := l.follow(ctx, func() { drain = cmp.Or(drain, time.Since(born)) })
+			if got := fmt.Sprint(drain, handOver.Sub(born)); got != c.want || !exit.After(handOver) {
+				t.Errorf("%s: %s, want %s; the exit is at %v", name, got, c.want, exit.Sub(born))
+			}
+		})
 	}
 }
 

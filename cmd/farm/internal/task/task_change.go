@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/base/text/present"
 	"farm/internal/work/caution"
 	"farm/internal/work/source"
 	"farm/tasks"
@@ -64,7 +64,7 @@ func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f
 		var answers tasks.RetriedAnswers
 		conn.RetryAllCounting(ctx, f, &answers)(yield)
 		if n := answers.Final; n > 0 {
-			a.io.Message("left out %d %s with a final answer", n, console.Plural(n, "call"))
+			a.io.Message("left out %d %s with a final answer", n, present.Noun(n, "call"))
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (a *actions) runBulk(b *bulkVerb, done iter.Seq2[string, error], f *tasks.F
 	var refused error
 	n, bad := 0, 0
 	tell := func() {
-		text := fmt.Sprintf("%s %d %s", b.participle, n, console.Plural(n, "task"))
+		text := fmt.Sprintf("%s %d %s", b.participle, n, present.Noun(n, "task"))
 		if bad > 0 {
 			text += fmt.Sprintf(", %d refused", bad)
 		}

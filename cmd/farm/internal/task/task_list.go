@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/base/text/present"
 	"farm/internal/work/caution"
 	"farm/tasks"
 )
@@ -112,7 +112,7 @@ func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connecti
 		return err
 	}
 	a.io.Message(`left out the succeeded tasks of jobs (%d of the newest %d %s): see "farm job list", or add --job or --limit`,
-		examined-len(rows), examined, console.Plural(examined, "task"))
+		examined-len(rows), examined, present.Noun(examined, "task"))
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/usage"
+	"farm/internal/base/text/present"
 	"farm/internal/chunk/bundle"
 	"farm/internal/credential"
 	"farm/internal/resources"
@@ -231,5 +232,5 @@ func TransferText(t tasks.Transfers) (text string) {
 }
 
 func savedText(t tasks.Transfers) string {
-	return fmt.Sprintf("%d %s (%s)", t.SavedFiles, console.Plural(int(t.SavedFiles), "file"), resources.FormatSize(t.SavedBytes))
+	return fmt.Sprintf("%d %s (%s)", t.SavedFiles, present.Noun(int(t.SavedFiles), "file"), resources.FormatSize(t.SavedBytes))
 }

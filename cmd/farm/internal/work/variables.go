@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
 )
@@ -137,7 +138,7 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 			lack = "--reuse does not compare"
 		}
 		c.streams.Message("warning: %s names your %s %s, which %s; add --env %s",
-			source, console.Plural(len(names), "variable"), strings.Join(names, ", "), lack, strings.Join(names, " --env "))
+			source, present.Noun(len(names), "variable"), strings.Join(names, ", "), lack, strings.Join(names, " --env "))
 	}
 	if c.place.Slurm {
 		c.warnOfAllocation(source, mentioned)

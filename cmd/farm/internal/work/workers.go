@@ -8,6 +8,7 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks"
@@ -64,7 +65,7 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	}
 	waits := fmt.Sprintf("so the %s waits until one connects", n.Of)
 	labels := label.Format(n.Labels)
-	labelText := console.Plural(len(labels), "label") + " " + strings.Join(labels, ",")
+	labelText := present.Noun(len(labels), "label") + " " + strings.Join(labels, ",")
 	hasLabels := func(w tasks.WorkerStatus) bool {
 		own := label.Format(w.Labels)
 		return !slices.ContainsFunc(labels, func(l string) bool { return !slices.Contains(own, l) })

@@ -32,13 +32,16 @@ func Count(n any) string {
 	return text
 }
 
-// Plural returns an integer with a regular noun: "1 task", "2 tasks".
-func Plural(n any, noun string) string {
-	if text := Count(n); text != "1" {
-		return text + " " + noun + "s"
+// Noun returns a regular noun, with an s unless the integer n is 1.
+func Noun(n any, noun string) string {
+	if fmt.Sprint(n) == "1" {
+		return noun
 	}
-	return "1 " + noun
+	return noun + "s"
 }
+
+// Plural returns an integer with a regular noun: "1 task", "2 tasks".
+func Plural(n any, noun string) string { return Count(n) + " " + Noun(n, noun) }
 
 // Visible returns text of a user for lists and messages. Characters that would move the
 // cursor, change colours or reverse the text appear as in JSON, for example \u001b. Line

@@ -16,7 +16,7 @@ var ErrTemplate = errors.New("-o")
 // ParseTemplate parses the template of -o. The function json prints any value as JSON, and
 // join puts a text between the elements of a list.
 func ParseTemplate(text string) (*template.Template, error) {
-	return template.New("-o").Option("missingkey=error").Funcs(template.FuncMap{
+	return template.New("-o").Option("missingkey=error").Funcs(comparisons()).Funcs(template.FuncMap{
 		"json": func(v any) (string, error) {
 			b, err := json.Marshal(v)
 			return string(b), err
@@ -54,7 +54,7 @@ func fieldsOf(v reflect.Value) any {
 		if d.Decode(&out) != nil {
 			return nil // an empty value
 		}
-		return out
+		return withNumbers(out)
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

@@ -23,11 +23,3 @@ func QuoteStart(s string) string {
 	}
 	return fmt.Sprintf("%q", s)
 }
-
-// Plural returns word, with an s unless n is 1.
-func Plural(n int, word string) string {
-	if n == 1 {
-		return word
-	}
-	return word + "s"
-}

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/text/present"
 	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
@@ -162,7 +162,7 @@ func countNote(notes []string, n int, thing, format string) []string {
 	if n == 0 {
 		return notes
 	}
-	return append(notes, fmt.Sprintf(format, fmt.Sprintf("%d %s", n, console.Plural(n, thing))))
+	return append(notes, fmt.Sprintf(format, fmt.Sprintf("%d %s", n, present.Noun(n, thing))))
 }
 
 // columnNote is like countNote, and also names the columns.
@@ -177,6 +177,6 @@ func columnNote(notes []string, c tablefile.Count, thing, format string) []strin
 	if c.More {
 		names = append(names, "…")
 	}
-	things := fmt.Sprintf("%d %s in %s", c.Values, console.Plural(c.Values, thing), strings.Join(names, ", "))
+	things := fmt.Sprintf("%d %s in %s", c.Values, present.Noun(c.Values, thing), strings.Join(names, ", "))
 	return append(notes, fmt.Sprintf(format, things))
 }

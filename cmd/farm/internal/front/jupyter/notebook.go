@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/front/jupyter/protocol"
 	"farm/cmd/farm/internal/front/usage"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/base/text/present"
 	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/tasks"
@@ -112,7 +113,7 @@ func (r *run) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
 }
 
 func contentText(info *tasks.NamespaceInfo) string {
-	count := func(n int, word string) string { return fmt.Sprint(n, " ", console.Plural(n, word)) }
+	count := func(n int, word string) string { return fmt.Sprint(n, " ", present.Noun(n, word)) }
 	text := count(len(info.Variables), "variable") + " and " + count(len(info.Declarations), "declaration")
 	if info.Queue > 0 {
 		text += ", and cells wait for its " + count(info.Queue, "unfinished task")

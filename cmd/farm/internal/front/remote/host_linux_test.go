@@ -22,7 +22,7 @@ here=${0%/*}
 options=
 while [ "$1" != -- ]; do options="$options $1"; shift; done
 case $options in *-G) cat "$here/$2.settings"; exit ;; esac
-echo "${options##*ServerAliveCountMax=3} $2" >>"$here/logins"
+echo "${options##*LogLevel=INFO} $2" >>"$here/logins"
 export XDG_CACHE_HOME="$here/home-${2%%[0-9]*}"
 [ -e "$here/$2.sh" ] && . "$here/$2.sh"
 exec sh -c "$3"

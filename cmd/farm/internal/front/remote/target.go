@@ -15,6 +15,10 @@ import (
 // settingsTimeout limits the time in which ssh prints its settings. These can run commands of the user.
 const settingsTimeout = 10 * time.Second
 
+// usualLogLevel lets ssh print the words by which loginFailure knows a refusal. The level ERROR would omit the server's own
+// messages, such as that an account has expired.
+const usualLogLevel = "LogLevel=INFO"
+
 // sshOptions override the user's settings where these are meant for a login. The limits of time also end a process
 // whose client was killed while the network was down.
 var sshOptions = []string{"-T", "-a", "-x", "-o", "BatchMode=yes", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
@@ -34,12 +38,15 @@ type target struct {
 	destination string
 	// settings returns the values that ssh has for the host, by their keywords in lower case.
 	settings func() map[string]string
+	// jump returns the result of audibleJump.
+	jump func() []string
 }
 
 // newTarget returns the target for a valid name. ssh does not know HOST:PORT, except as an alias in the user's settings.
 func newTarget(ctx context.Context, name string) *target {
 	t := &target{destination: name}
 	t.settings = sync.OnceValue(func() map[string]string { return t.readSettings(ctx) })
+	t.jump = sync.OnceValue(func() []string { return audibleJump(ctx, t.settings(), maxJumps) })
 	if parts := withPort().FindStringSubmatch(name); parts != nil {
 		machine := t.readSettings(ctx)["hostname"]
 		if machine == "" || withPort().MatchString(machine) {
@@ -62,6 +69,7 @@ func (t *target) ssh(ctx context.Context, command string, options ...string) *ex
 
 // loginOptions returns the further options of ssh for a login by a route.
 func (t *target) loginOptions(r route) (options []string) {
+	options = []string{"-o", usualLogLevel}
 	for _, o := range laterOptions {
 		if value, known := t.settings()[o.keyword]; known && value != o.value {
 			options = append(options, "-o", o.keyword+"="+o.value)
@@ -70,7 +78,7 @@ func (t *target) loginOptions(r route) (options []string) {
 	if r == ownRoute {
 		options = append(options, "-o", "ControlPath=none")
 	}
-	return options
+	return append(options, t.jump()...) // the first value of an option counts
 }
 
 // readSettings asks ssh for the result of target.settings. ssh does not connect for that.

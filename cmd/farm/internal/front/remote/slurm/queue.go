@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"farm/internal/command/batch"
 )
 
 // askTimeout limits one run of squeue or scancel.
@@ -65,6 +67,23 @@ func (a *Allocation) Limits(ctx context.Context) (Limits, error) {
 	return parseLimits(out), err
 }
 
+// End returns the present end of a running job, which an administrator or a suspension can move. It is zero without a time limit.
+func End(ctx context.Context, id string) (time.Time, error) {
+	out, err := ask(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%A %e")
+	if err != nil {
+		return time.Time{}, err
+	}
+	for line := range strings.Lines(out) { // one job of an array has the ID of the whole array
+		end, found := strings.CutPrefix(strings.TrimSpace(line), id+" ")
+		if seconds, err := strconv.ParseInt(end, 10, 40); found && err == nil {
+			return time.Unix(seconds, 0), nil
+		} else if found && end == "NONE" {
+			return time.Time{}, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("squeue names no end of job %s", id)
+}
+
 var memoryText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`[ ,]mem=([\d.]+)([MGTP])`)
 })
@@ -84,7 +103,7 @@ func parseLimits(line string) (l Limits) {
 // variables returns the limits as a worker reads them.
 func (l Limits) variables() (list []string) {
 	if !l.End.IsZero() {
-		list = append(list, fmt.Sprint("SLURM_JOB_END_TIME=", l.End.Unix()))
+		list = append(list, fmt.Sprint(batch.EndVariable, "=", l.End.Unix()))
 	}
 	if l.MemoryMiB > 0 {
 		list = append(list, fmt.Sprint("SLURM_MEM_PER_NODE=", l.MemoryMiB))
