@@ -2416,8 +2416,10 @@ type Work struct {
 	// Bundles can have attributes, in both directions.
 	FileAttributes bool     `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`
 	Folders        []string `protobuf:"bytes,942,rep,name=folders,proto3" json:"folders,omitempty"` // for a command: folders to create in its own
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// For a command: variables that its scripts read, and that the client has. A worker that lacks one does not start it.
+	Exported      []string `protobuf:"bytes,2464,rep,name=exported,proto3" json:"exported,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Work) Reset() {
@@ -2663,6 +2665,13 @@ func (x *Work) GetFileAttributes() bool {
 func (x *Work) GetFolders() []string {
 	if x != nil {
 		return x.Folders
+	}
+	return nil
+}
+
+func (x *Work) GetExported() []string {
+	if x != nil {
+		return x.Exported
 	}
 	return nil
 }
@@ -21276,7 +21285,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xb4\b\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xd1\b\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -21310,7 +21319,8 @@ const file_farm_proto_rawDesc = "" +
 	"\apurpose\x18\x9e\t \x01(\fR\apurpose\x12\x17\n" +
 	"\x06repeat\x18\x9f\t \x01(\x04R\x06repeat\x12(\n" +
 	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12\x19\n" +
-	"\afolders\x18\xae\a \x03(\tR\afolders\x1a7\n" +
+	"\afolders\x18\xae\a \x03(\tR\afolders\x12\x1b\n" +
+	"\bexported\x18\xa0\x13 \x03(\tR\bexported\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +

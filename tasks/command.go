@@ -46,6 +46,9 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 		if w.Argv, err = t.commandArgs(); err != nil {
 			return conn.Invalid(err)
 		}
+		if !t.IgnoreExported {
+			w.Exported = shell.Line{Command: w.Argv, Env: t.Env}.Exported()
+		}
 	}
 	if err := t.addMethod(s); err != nil {
 		return conn.Invalid(err)
@@ -122,12 +125,9 @@ func (t *Task) commandArgs() ([]string, error) {
 		return t.Command, nil
 	}
 	_, script := cargo.ScriptPrograms(t.Command)
-	args := []string{argv.Shell, "-c", script}
-	if t.Bash {
-		var err error
-		if args, err = new(shell.Bash).Args([]string{script}, nil); err != nil {
-			return nil, err
-		}
+	args, err := shell.Line{Command: []string{script}, Shell: t.Shell, Bash: t.Bash, Env: t.Env}.Args()
+	if err != nil {
+		return nil, err
 	}
 	return args, argv.Check(args)
 }

@@ -121,3 +121,28 @@ func TestOwnExecutablesTravel(t *testing.T) {
 		}
 	})
 }
+
+func TestMapChecksItsCommandLine(t *testing.T) {
+	t.Setenv("MODE", "fast")
+	faketime.Test(t, func(t *testing.T) {
+		_, cl := startStore(t)
+		submission := func(m Map) (*api.Submit, error) {
+			plan, err := check.Description(testContext(t), cl.farm, cl.Map(m, nil).describe())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return plan.Submission(0, []json.RawMessage{[]byte(`{"seed":1}`)}, false)
+		}
+		for _, script := range []string{"echo ${seed}", "echo {seed.x}", "echo {seed} &>log"} {
+			if _, err := submission(Map{Command: []string{script}, Shell: true}); !errors.Is(err, ErrInvalid) {
+				t.Errorf("%s: %v", script, err)
+			}
+		}
+		for ignore, want := range map[bool]string{false: "MODE", true: ""} {
+			s, err := submission(Map{Command: []string{"echo {seed} $MODE"}, Shell: true, IgnoreExported: ignore})
+			if got := strings.Join(s.GetWork().GetExported(), " "); err != nil || got != want {
+				t.Errorf("with IgnoreExported %t: %q, %v", ignore, got, err)
+			}
+		}
+	})
+}

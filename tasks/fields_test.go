@@ -38,6 +38,7 @@ var notFromFields = map[string]string{
 	"Work.repeat":               "stage send",
 	"Work.file_attributes":      "package cargo",
 	"Work.folders":              "stage send",
+	"Work.exported":             "the environment of the client",
 	"JobSpec.default_engine":    "the connection",
 	"JobSpec.attached":          "stage check",
 	"JobSpec.file_attributes":   "stage check",

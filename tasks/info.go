@@ -80,6 +80,9 @@ type Task struct {
 	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative paths travel too.
 	// Bash stops at the first command or stage of a pipe that fails; docs/commands.md has the rules.
 	Shell, Bash bool
+	// A Command does not start if its script reads a variable that this process has, and the run lacks. IgnoreExported
+	// turns that off, for a server that submits the commands of other people.
+	IgnoreExported bool
 	// Shared names files and folders of this machine that a program or command finds in its private
 	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
 	// limit for all together is 16 GiB; see MaxBundle. A folder travels without .farm, and without the .git at its top.

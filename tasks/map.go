@@ -51,6 +51,8 @@ type Map struct {
 	Shell   bool
 	Bash    bool
 	Env     map[string]string
+	// IgnoreExported is as in Task.
+	IgnoreExported bool
 	// Here runs each Command in the current folder of this process, with its search paths, home and locale. Only workers
 	// that see the same folder get the tasks. No file travels, so Shared and InputFiles only declare files. It needs
 	// a file in the folder .farm-here until all inputs have succeeded. See docs/commands.md.

@@ -60,6 +60,7 @@ func (r *MapRun) submission(b describe.Batch) (*api.Submit, error) {
 	t := &Task{
 		ID: record.TaskID(r.ID, b.First), Job: r.ID, First: b.First, Call: s.Call, Inputs: b.Inputs, Command: b.Command, Args: s.Args,
 		WaitForRoom: true, Program: s.Program, Env: s.Env, KeepFiles: s.KeepFiles, KeepFailedFiles: s.KeepFailedFiles, Grants: s.Grants,
+		IgnoreExported: s.IgnoreExported,
 	}
 	if !s.kind().Has(kinds.Batch) {
 		t.Handler, t.Input, t.Inputs = s.Handler, b.Inputs[0], nil

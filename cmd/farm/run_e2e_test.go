@@ -145,7 +145,7 @@ func (f commandFarm) testFiles(t *testing.T) {
 }
 
 func (f commandFarm) testEnvironment(t *testing.T) {
-	f.run(t, "", "run --id env --resource gpu=2 --env TZ=CET --env A=b --shell --", `echo $FARM_TASK $FARM_JOB $CUDA_VISIBLE_DEVICES $HIP_VISIBLE_DEVICES $TZ $A $MKL_NUM_THREADS "[$`+farmEnv+`]"; ls -A; cat`).
+	f.run(t, "", "run --id env --resource gpu=2 --env TZ=CET --env A=b --shell --", `echo $FARM_TASK $FARM_JOB $CUDA_VISIBLE_DEVICES $HIP_VISIBLE_DEVICES $TZ $A $MKL_NUM_THREADS "[${`+farmEnv+`-}]"; ls -A; cat`).
 		prints(t, "env.0 env 4,7 4,7 CET b 1 []\n")
 	r := f.run(t, "", "run --shell --", `test "${CUDA_VISIBLE_DEVICES-all}" = "" && touch left && pwd`)
 	if r.code != 0 || fileExists(strings.TrimSpace(r.out)) {

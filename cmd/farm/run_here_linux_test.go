@@ -127,7 +127,8 @@ func (f hereFarm) testFolders(t *testing.T) {
 			u.want(0, "a 1\nb 2", slices.Concat(run, []string{"--files", pattern, "--bash", "--", "echo {/} $(cat {}/value)"})...)
 		}
 		u.want(exitUsage, "--files 'cases/[ab]/'", slices.Concat(run, []string{"--files", "cases/[ab]", "--", "ls"})...)
-		u.want(0, "--env MINIMUM", slices.Concat(run, []string{"--bash", "--", "echo $MINIMUM"})...)
+		u.want(exitFailed, "--env MINIMUM", slices.Concat(run, []string{"--bash", "--", "echo $MINIMUM"})...)
+		u.want(0, "none", slices.Concat(run, []string{"--bash", "--", "echo ${MINIMUM:-none}"})...)
 	}
 	u.want(0, "1\n1\n1", slices.Concat(private, []string{"--file", "bin/show", "--files", "cases/a/", "--shell", "--", "bin/show {}; sh bin/show {}; sh show {}"})...)
 }

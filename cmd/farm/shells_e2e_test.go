@@ -27,7 +27,7 @@ func (f commandFarm) testShells(t *testing.T) {
 	f.run(t, "", "run --bash --", "(exit 3) | yes | head -1; echo next").has(t, exitFailed, "exit code 3")
 	f.run(t, "a\n", "run --bash --", "echo $(({}))").has(t, exitUsage, "not a whole number")
 	f.run(t, "", "run --bash --shell -- true").has(t, exitUsage, "either")
-	f.run(t, "", "run --shell --", "true &> /dev/null").has(t, 0, "uses &>", "--bash")
+	f.run(t, "", "run --shell --", "true &> /dev/null").has(t, exitUsage, "uses &>", "--bash")
 
 	f.run(t, "100\n", "run --shell --", "seq {} | tools/filter | wc -l").check(t, 0, "19\n", "")
 	f.run(t, "", "run --shell --", "seq 9 | ./absent | wc -l").has(t, 0, "this machine lacks the program ./absent")
@@ -36,8 +36,13 @@ func (f commandFarm) testShells(t *testing.T) {
 	f.run(t, "", "run --bash --", "source venv/bin/activate; python fit.py").has(t, exitUsage, "virtual environment venv")
 
 	f.run(t, "id,n\ns1,1\n", "run -- bash -c", `id={id}; echo "${id}_R1"`).check(t, 0, "s1_R1\n", "")
-	f.run(t, "id,n\ns1,1\n", "run --bash --", `echo {n} "${id}"`).has(t, 0, "write {id} for the column")
+	f.run(t, "id,n\ns1,1\n", "run --bash --", `echo {n} "${id}"`).has(t, exitUsage, "write {id} for the column")
 
+	f.run(t, "a; echo more\n", "run -- timeout 60 sh -ec", "echo {}").check(t, 0, "a; echo more\n", "")
+	f.run(t, "", "run --id spelt --grid seed=1 --bash --", "echo $seed").has(t, exitUsage, "write {seed} for the column")
+	f.run(t, "", "run --id spelt --grid seed=1 --bash --", "echo {SEED}").prints(t, "1\n")
+
+	f.run(t, "", "cron add --shell pipes @yearly --", "true &>log").has(t, exitUsage, "--bash")
 	f.run(t, "", "cron add --bash pipes @yearly --", "seq 9 | tools/filter").has(t, 0)
 	f.run(t, "", "cron show pipes").printsPart(t, "pipefail", "shared")
 }

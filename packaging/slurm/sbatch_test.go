@@ -206,7 +206,7 @@ func testSecrets(u user) {
 // "farm worker --slurm" with the same options serves a retry, in its sandbox and its small environment.
 func testRetryOnSharedWorker(u user) {
 	u.dev()
-	u.fails(`KEY=mine farm run --id again --slurm "-J $JOB -c 1" --here -- sh -c 'test -e go && echo "[$KEY$SLURM_JOB_ID]"'`, "exit")
+	u.fails(`KEY=mine farm run --id again --slurm "-J $JOB -c 1" --here -- sh -c 'test -e go && echo "[${KEY-}$SLURM_JOB_ID]"'`, "exit")
 	u.start(`KEY=other exec farm worker --slurm "-J $JOB -c 1" --allow commands --allocations 1`)
 	if got := u.sh("touch go; farm job retry again 2>&1"); !strings.Contains(got, "without your environment") {
 		u.Errorf("the retry says %q", got)

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/command/shell"
 	"farm/internal/taskopts"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
@@ -161,7 +160,7 @@ func otherWork(old, asked []byte) []string {
 		difference{"code", a.Source != b.Source},
 		difference{"function", a.Call != b.Call},
 		difference{"handler", a.Handler != b.Handler},
-		difference{"command line", !shell.SameCommand(a.Argv, b.Argv)},
+		difference{"command line", !slices.Equal(a.Argv, b.Argv)},
 		difference{"environment variables", !slices.Equal(a.Env, b.Env)},
 		difference{"choice of keeping output files", a.KeepFiles != b.KeepFiles || a.KeepFailedFiles != b.KeepFailedFiles},
 		difference{"input", !sameJSON(a.Input, b.Input)},

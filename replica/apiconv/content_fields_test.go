@@ -33,6 +33,7 @@ var notCompared = map[string]string{
 	"Work.repeat":          "it follows from the earlier inputs",
 	"Work.file_attributes": "it depends on the workers at the time of the request",
 	"Work.folders":         "the job itself creates such folders",
+	"Work.exported":        "it follows from the command line and the environment of the client",
 
 	"JobSpec.default_engine":    "as in Work; a map states it as its engine too, which gives the warning",
 	"JobSpec.parameters":        "they follow from the program",

@@ -103,6 +103,7 @@ func comparedWork(w *api.Work) *api.Work {
 	w.First, w.KeepFiles, w.Declared, w.Originals = 0, false, nil, nil
 	w.Named, w.Host, w.Repeat = nil, "", 0 // see scheduler.ReuseTerms
 	w.Folders = nil                        // the first job can have created them
+	w.Exported = nil                       // it only decides whether the command starts
 	return w
 }
 

@@ -65,7 +65,7 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 	case len(w.Folders) > argv.MaxFolders:
 		return fmt.Errorf("the task names %d folders, the limit is %d", len(w.Folders), argv.MaxFolders)
 	case !k.Has(kinds.Executables):
-		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env), checkNotHidden(w.Env))
+		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env), argv.CheckNames(w.Exported), checkNotHidden(w.Env))
 	case w.Call != "" && len(w.Argv) > 0:
 		return fmt.Errorf("the task calls the function %s, so it cannot have arguments for the function main", names.Quote(w.Call))
 	case w.Call == "" && len(w.Inputs) > 0:

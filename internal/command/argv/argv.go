@@ -42,6 +42,16 @@ func CheckEnv(env []string) error {
 	return checkAll("variable", env, MaxEnv)
 }
 
+// CheckNames returns an error unless each text is the name of a variable.
+func CheckNames(names []string) error {
+	for _, name := range names {
+		if !isVariable(name) {
+			return fmt.Errorf("invalid name of a variable %.64q", name)
+		}
+	}
+	return checkAll("variable", names, MaxEnv)
+}
+
 func checkAll(what string, texts []string, most int) error {
 	total := 0
 	for _, s := range texts {

@@ -2,6 +2,7 @@ package argv
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"math/rand/v2"
@@ -11,12 +12,13 @@ import (
 	"testing"
 )
 
-func expand(line []string, shell bool, input string) ([]string, error) {
-	t, err := Parse(line, shell)
+func expand(line []string, input string) ([]string, error) {
+	t, err := Parse(line, nil)
 	if err != nil {
 		return nil, err
 	}
-	return t.Expand(json.RawMessage(input), 7)
+	args, err := t.Expand(json.RawMessage(input), 7)
+	return args, cmp.Or(err, t.CheckSpelling(json.RawMessage(input), nil))
 }
 
 // The expected parts are those that GNU parallel prints.
@@ -26,7 +28,7 @@ func TestPartsOfPaths(t *testing.T) {
 		"/": "/||/|", "a//": "a//||.|", ".rc": "|.rc|.|", "d/.rc": "d/|.rc|d|", "a.": "a|a.|.|a", "..": ".|..|.|.", "../x": "../x|x|..|x",
 		"": "||.|", "a//b": "a//b|b|a|b", "//a": "//a|a|/|a", "a/./b": "a/./b|b|a/.|b", "./": "./||.|",
 	} {
-		got, err := expand([]string{"p", "{.}|{/}|{//}|{/.}"}, false, `"`+path+`"`)
+		got, err := expand([]string{"p", "{.}|{/}|{//}|{/.}"}, `"`+path+`"`)
 		if err != nil || got[1] != want {
 			t.Errorf("%q: %q, %v; want %q", path, got, err, want)
 		}
@@ -66,7 +68,27 @@ func TestExpand(t *testing.T) {
 		{"p|<{}>", "null", "p|<>"},
 		{"p|{rte}", row, `!no column "rte"`},
 		{"p|{}|{rte.}", row, `!no column "rte"`},
-		{"p|{frist name}", row, "!did you mean {first name}"},
+		{"p|{frist name}", row, "!write {first name} for"},
+		{"p|{RATE}|{Path/}|{first_name}|{First Name}|{first-name}", row, "p|0.10|x.y|a b|a b|a b"},
+		{"p|{a}|{A}", `{"a":1,"A":2}`, "p|1|2"},
+		{"p|{name}", `{"Name":1,"NAME":2}`, "!two columns"},
+		{"awk|{print}|{n--}|{count++}|{print x}|%{url}|{ n }|{N}", `{"Print":1,"n":2,"count":3,"URL":4}`, "awk|{print}|{n--}|{count++}|{print x}|%{url}|{ n }|2"},
+		{"p|{learn-rate}|{n}", `{"learning-rate":1,"n":2}`, "!{learning-rate}"},
+		{"p|{{learn-rate}}|{n}", `{"learning-rate":1,"n":2}`, "p|{learn-rate}|2"},
+		{"p|{a-b}", `"f"`, "!has no columns"},
+		{"p|{rate}|{path.name}", row, "!write {path} for the whole column"},
+		{"p|{path[0]/.}", row, "!write {path} for the whole column"},
+		{"p|out{rate:.2f}", row, "!write {rate} for the whole column"},
+		{"p|{{rate:.2f}}|{{path.name}}|{{other.name}}|{math.pi}|{rate}", row, "p|{rate:.2f}|{path.name}|{{other.name}}|{math.pi}|0.10"},
+		{"p|{a.b}", `{"a":1,"a.b":2}`, "p|2"},
+		{"p|{other.name}", row, "!add {}"},
+		{"p|{ rate }", row, "!{rate}"},
+		{"p|{other.name}|{}", `{"a":1}`, "p|{other.name}|1"},
+		{"p|{path./}", row, "!{path/.}"},
+		{"p|{./}", `"f"`, "!{/.}"},
+		{"cp|{}|{name}", `"f"`, "!{{name}}"},
+		{"jq|.|{}|out/{name}", `"f"`, "!{{name}}"},
+		{"jq|{id:.id}|{.id}|{id,n}|{id:1}", `{"id":1}`, "jq|{id:.id}|{.id}|{id,n}|{id:1}|1"},
 		{"p|{3}", `[1,2]`, `!no column "3"`},
 		{"p|{rate}", `"a"`, "!has no columns"},
 		{"p|{a}", `{"a":1,"a":2}`, "!two columns"},
@@ -78,7 +100,7 @@ func TestExpand(t *testing.T) {
 		{"p|{}", `{"a"`, "!not JSON"},
 		{"{}", `""`, "!empty"},
 	} {
-		got, err := expand(strings.Split(c.line, "|"), false, c.input)
+		got, err := expand(strings.Split(c.line, "|"), c.input)
 		if want, fails := strings.CutPrefix(c.want, "!"); fails != (err != nil) || fails && !strings.Contains(err.Error(), want) || !fails && strings.Join(got, "|") != want {
 			t.Errorf("%s with %s: %q, %v; want %s", c.line, c.input, got, err, c.want)
 		}
@@ -87,11 +109,11 @@ func TestExpand(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	longest := `"` + strings.Repeat("x", MaxArg) + `"`
-	if _, err := expand([]string{"p", "{}"}, false, longest); err != nil {
+	if _, err := expand([]string{"p", "{}"}, longest); err != nil {
 		t.Error(err)
 	}
 	for _, line := range [][]string{{"p", "{}x"}, {"p", "{}", "{}"}, {"p", strings.Repeat("{}", 50_000)}} {
-		if _, err := expand(line, false, longest); !errors.Is(err, ErrLimit) {
+		if _, err := expand(line, longest); !errors.Is(err, ErrLimit) {
 			t.Errorf("%.20q: %v", line, err)
 		}
 	}
@@ -102,9 +124,11 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+type unusedLanguage struct{ Language }
+
 func TestProgram(t *testing.T) {
 	for line, want := range map[string]string{"./a {} | wc": "./a", "./a>b": "./a", "./{} x": "", "A=b/c d": "", "'./a'": "", "$D/a": ""} {
-		if template, err := Parse([]string{line}, true); err != nil || template.Program() != want {
+		if template, err := ParseScript([]string{line}, unusedLanguage{}); err != nil || template.Program() != want {
 			t.Errorf("%s: %v; want %q", line, err, want)
 		}
 	}
@@ -151,15 +175,15 @@ func TestOutputAsValue(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	template, err := Parse([]string{"p", "{a}{b/.}{3}{print}{x y}"}, false)
+	template, err := Parse([]string{"p", "{a}{b/.}{3}{print}{x y}"}, nil)
 	if err != nil || !slices.Equal(template.Names(), []string{"{a}", "{b/.}"}) || !template.NeedsColumns() {
 		t.Errorf("%q, %v", template.Names(), err)
 	}
 }
 
 func TestMentions(t *testing.T) {
-	for arg, want := range map[string]bool{"{a}": true, "x{a/.}y": true, "{}": false, "a": false, "{{a}}": false, "{ab}": false} {
-		template, err := Parse([]string{"echo", arg}, false)
+	for arg, want := range map[string]bool{"{a}": true, "x{a/.}y": true, "{}": false, "a": false, "{{a}}": false, "{ab}": false, "{A}": true} {
+		template, err := Parse([]string{"echo", arg}, nil)
 		if err != nil || template.Mentions("a") != want {
 			t.Errorf("%s: want %t; %v", arg, want, err)
 		}

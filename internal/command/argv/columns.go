@@ -10,18 +10,19 @@ func (t *Template) Columns(all []string) []string {
 	}
 	row, used := input{columns: all}, map[string]bool{}
 	for _, p := range slices.Concat(t.args...) {
-		if p.form == literal {
+		if p.form == literal || p.form == sequence {
 			continue
 		}
-		name, _ := row.resolve(p.inner())
-		switch i := row.column(name); {
-		case i >= 0:
-			used[all[i]] = true
-		case p.form != sequence && p.form != doubtful:
-			return all
-		case slices.ContainsFunc(all, func(column string) bool { return formOf(column) == doubtful && isTypo(name, column) }):
+		found := row.find(p)
+		if len(found) == 0 && (p.form != doubtful || row.rightSpelling(p) != "") {
 			return all
 		}
+		for _, i := range found {
+			used[all[i]] = true
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(column string) bool { return !used[column] })
+	variables := t.Variables()
+	return slices.DeleteFunc(slices.Clone(all), func(column string) bool {
+		return !used[column] && !slices.ContainsFunc(variables, input{columns: []string{column}}.isMeantBy)
+	})
 }

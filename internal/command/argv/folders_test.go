@@ -13,7 +13,7 @@ func TestFolders(t *testing.T) {
 		"sh|-c|cp -r in ./o && p {/} >o/f 2>l/f":          "l/*,o",
 		"sh|-c|/bin/mkdir o && p {} >o/f":                 "",
 	} {
-		template, err := Parse(strings.Split(line, "|"), false)
+		template, err := Parse(strings.Split(line, "|"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,24 +24,6 @@ func TestFolders(t *testing.T) {
 		}
 		if err != nil || strings.Join(got, ",") != want {
 			t.Errorf("%s: %q, %v; want %q", line, got, err, want)
-		}
-	}
-}
-
-func TestPointsInText(t *testing.T) {
-	for line, want := range map[string]string{ // | separates arguments
-		"echo|a list such as {..} or []": "{..}",
-		"grep|({id..})":                  "{id..}",
-		"tool|{..}|{/..}.bam|--out={..}": "",
-		"grep|Point {..}|{}":             "",
-		"echo|write {{..}} for {}":       "",
-	} {
-		template, err := Parse(strings.Split(line, "|"), false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := template.PointsInText(); got != want {
-			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"farm/internal/base/text/jsonfields"
 )
 
 // input has the values of one input as JSON.
@@ -51,24 +53,50 @@ func parseInput(raw json.RawMessage) (input, error) {
 	return in, nil
 }
 
-// column returns the index of the value with this name, or -1. A number also finds the name that package
-// records gives to a column of a table without a header.
-func (in input) column(name string) int {
-	i := slices.Index(in.columns, name)
-	if i < 0 && isNumber(name) {
-		return slices.Index(in.columns, "column"+name)
+// find returns the indexes of the columns that a pair of braces names. Braces that are also the syntax of
+// another program, such as {print} and %{url}, need the exact name.
+func (in input) find(p piece) []int {
+	name, _ := in.resolve(p.inner())
+	if p.form == doubtful && formOf(p.inner()) != doubtful {
+		return in.indexes(name, isEqual)
 	}
-	return i
+	return in.matches(name)
 }
+
+// matches returns the indexes of the columns that fit a name best, by the rules for the fields of a struct.
+// A number also finds the name that package records gives to a column of a table without a header.
+func (in input) matches(name string) []int {
+	if found := in.indexes(name, isEqual); found != nil || name == "" {
+		return found
+	}
+	if isNumber(name) {
+		return in.indexes("column"+name, isEqual)
+	}
+	if found := in.indexes(name, strings.EqualFold); found != nil || !isName(name) {
+		return found
+	}
+	return in.indexes(name, jsonfields.HaveSameWords)
+}
+
+func (in input) indexes(name string, fits func(name, column string) bool) (found []int) {
+	for i, column := range in.columns {
+		if fits(name, column) {
+			found = append(found, i)
+		}
+	}
+	return found
+}
+
+func isEqual(a, b string) bool { return a == b }
 
 // resolve is like splitCut, but it prefers a column whose own name ends like an element of cuts.
 func (in input) resolve(inner string) (name, how string) {
 	name, how = splitCut(inner)
 	switch {
-	case name == "":
-	case in.column(inner) >= 0:
+	case name == "", how == "":
+	case slices.Contains(in.columns, inner):
 		return inner, ""
-	case strings.HasSuffix(how, "..") && in.column(inner[:len(inner)-1]) >= 0:
+	case strings.HasSuffix(how, "..") && slices.Contains(in.columns, inner[:len(inner)-1]):
 		return inner[:len(inner)-1], "."
 	}
 	return name, how

@@ -20,17 +20,21 @@ import (
 //	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}
 //
+// NAME finds its column as the name of a field does: in any case, and with any signs between its words.
 // Other braces are text, and so is ${NAME}. A line without a placeholder gets {} as its last argument.
 type Template struct {
 	args     [][]piece // for a shell, one element with the whole script
-	shell    bool
-	language Language // of the shell; nil for /bin/sh
+	language Language  // nil without a shell
+	quote    Quoter    // can be nil
 }
 
 // piece is text, or a pair of braces that an input may replace.
 type piece struct {
 	text string // with the braces
 	form form
+
+	doubled bool // doubtful braces have a second pair around them
+	inPath  bool // the text next to a word in braces can be a part of a path
 }
 
 // form is the kind of a piece: plain text, a placeholder, or braces whose meaning depends on the input.
@@ -51,35 +55,27 @@ func (p piece) inner() string { return p.text[1 : len(p.text)-1] }
 // awkWords are the statements of awk that need no operand.
 var awkWords = []string{"print", "printf", "next", "nextfile", "exit", "getline", "break", "continue", "return"}
 
-// Parse returns the template of a command line. With shell, the arguments are joined with spaces
-// to a script for /bin/sh.
-func Parse(args []string, shell bool) (*Template, error) {
-	return parse(args, &Template{shell: shell})
+// Parse returns the template of a command line that no shell reads. quote can be nil.
+func Parse(args []string, quote Quoter) (*Template, error) {
+	return parse(args, &Template{quote: quote})
+}
+
+// ParseScript joins the arguments with spaces to a script, and returns its template. Expand checks the script.
+func ParseScript(args []string, language Language) (*Template, error) {
+	return parse([]string{Script(args)}, &Template{language: language})
 }
 
 // parse adds the arguments to t.
 func parse(args []string, t *Template) (*Template, error) {
-	if t.shell {
-		args = []string{Script(args)}
-	}
 	if err := Check(args); err != nil {
 		return nil, err
 	}
 	for _, arg := range args {
-		pieces := split(arg, t.shell)
-		if slices.Contains(pieces, piece{"{%}", named}) {
+		pieces := split(arg, t.language != nil)
+		if slices.ContainsFunc(pieces, func(p piece) bool { return p.text == "{%}" && p.form == named }) {
 			return nil, errors.New("farm has no placeholder {%} for a slot: {#} is the number of the input, and {{%}} is the text {%}")
 		}
 		t.args = append(t.args, pieces)
-	}
-	if t.shell && t.language == nil { // the places of columns are checked with each input
-		var script []word
-		for _, p := range t.args[0] {
-			script = append(script, word{text: p.text, isValue: p.form == whole || p.form == sequence})
-		}
-		if err := locate(script); err != nil {
-			return nil, err
-		}
 	}
 	return t, nil
 }
@@ -88,7 +84,7 @@ func parse(args []string, t *Template) (*Template, error) {
 func split(arg string, shell bool) (pieces []piece) {
 	add := func(text string, f form) {
 		if text != "" {
-			pieces = append(pieces, piece{text, f})
+			pieces = append(pieces, piece{text: text, form: f})
 		}
 	}
 	done, open := 0, -1
@@ -120,7 +116,9 @@ func split(arg string, shell bool) (pieces []piece) {
 		case f == numbered && isNumber(arg[open+1:i]):
 			add(arg[open:i+1], formOfNumberAfter(arg[:open]))
 		default:
-			add(arg[open:i+1], f)
+			before, after := arg[max(open-1, 0):open], arg[i+1:min(i+2, len(arg))]
+			pieces = append(pieces, piece{text: arg[open : i+1], form: f,
+				doubled: before+after == "{}", inPath: strings.ContainsAny(before+after, pathCharacters)})
 		}
 		add(strings.Repeat("}", pairs/2), literal)
 		done = i + pairs
@@ -143,6 +141,9 @@ func EndsInEscape(script string) bool {
 	return (len(script)-len(strings.TrimRight(script, `\`)))%2 == 1
 }
 
+// pathCharacters are the usual characters of paths.
+const pathCharacters = alphanumeric + "./_-"
+
 // typeName matches a text that ends with the name of a type of Rust or Haskell.
 var typeName = regexp.MustCompile(`(^|[^-/\w])[A-Z]\w*[a-z]\w* ?$`)
 
@@ -152,7 +153,7 @@ func isOtherSyntax(before, braces, after string) bool {
 	if strings.HasSuffix(braces, "..}") && strings.HasSuffix(before, "$") {
 		return true
 	}
-	inPath := after != "" && strings.IndexByte(alphanumeric+"./_-", after[0]) >= 0
+	inPath := after != "" && strings.IndexByte(pathCharacters, after[0]) >= 0
 	return braces == "{..}" && !inPath && typeName.MatchString(before)
 }
 
@@ -178,6 +179,8 @@ func formOf(inner string) form {
 	case isNumber(name):
 		return numbered
 	case inner == "%" || !strings.ContainsFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }):
+		return named
+	case !strings.ContainsAny(name, ".[ ") && isName(name): // as in {learning-rate}
 		return named
 	}
 	return doubtful
@@ -207,8 +210,7 @@ func (t *Template) NeedsInput() bool {
 // NeedsColumns reports whether the line has a word in braces, and no {}.
 func (t *Template) NeedsColumns() bool { return !t.has(whole) && len(t.Names()) > 0 }
 
-// Names returns the words in braces, with their braces. They are text if the line has {} and the input
-// has no columns.
+// Names returns the words in braces, with their braces.
 func (t *Template) Names() (names []string) {
 	for _, p := range slices.Concat(t.args...) {
 		if p.form == named {
@@ -225,7 +227,7 @@ func (t *Template) Mentions(column string) bool {
 			return false
 		}
 		name, _ := splitCut(p.inner())
-		return name == column || p.inner() == column
+		return name == column || (!isNumber(name) && len(input{columns: []string{column}}.find(p)) > 0)
 	})
 }
 
@@ -236,7 +238,7 @@ func (t *Template) Program() string {
 		return ""
 	}
 	name, complete := first[0].text, len(first) == 1
-	if t.shell {
+	if t.language != nil {
 		if end := strings.IndexAny(name, " \t\n;&|<>"); end >= 0 {
 			name, complete = name[:end], true
 		}
@@ -253,7 +255,6 @@ type word struct {
 	text    string
 	isValue bool     // values replace the text
 	values  []string // several for {} and an input with columns
-	place   place    // in a script
 }
 
 // Expand returns the arguments for an input, which is any JSON value. number is its position, counted
@@ -263,34 +264,33 @@ func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error)
 	if err != nil {
 		return nil, err
 	}
-	var args []string
-	switch {
-	case t.language != nil:
-		if args, err = t.language.Args(divide(line[0])); err != nil {
+	if t.language != nil {
+		args, err := t.language.Args(divide(line))
+		if err != nil {
 			return nil, err
 		}
-	case t.shell:
-		args = shellArgs(line[0])
-	default:
-		args = plainArgs(line)
+		return args, Check(args)
 	}
+	if t.quote != nil {
+		if err := t.quote.apply(line); err != nil {
+			return nil, err
+		}
+	}
+	args := plainArgs(line)
 	return args, Check(args)
 }
 
 // Preview returns a line for a shell that has the same effect as the arguments from Expand.
 func (t *Template) Preview(input json.RawMessage, number int64) (string, error) {
 	args, err := t.Expand(input, number)
-	if err != nil || !t.shell {
+	if err != nil || t.language == nil {
 		return Quote(args), err
 	}
 	line, err := t.fill(input, number)
 	if err != nil {
 		return "", err
 	}
-	if t.language != nil {
-		return t.language.Preview(divide(line[0]))
-	}
-	return scriptWithValues(line[0]), nil
+	return t.language.Preview(divide(line))
 }
 
 func plainArgs(line [][]word) (args []string) {
@@ -337,20 +337,17 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 		}
 	}
 	if !f.used && !f.absent {
-		last, err := f.word(piece{"{}", whole})
+		last, err := f.word(piece{text: "{}", form: whole})
 		switch {
 		case err != nil:
 			return nil, err
-		case t.shell:
+		case t.language != nil:
 			line[0] = append(line[0], word{text: " "}, last)
 		default:
 			line = append(line, []word{last}) //nolint:makezero // the other arguments are filled
 		}
 	}
-	if t.shell && t.language == nil {
-		err = locate(line[0])
-	}
-	return line, err
+	return line, nil
 }
 
 // filler turns pieces into words, for one input.
@@ -369,21 +366,21 @@ func (f *filler) word(p piece) (w word, err error) {
 		return w, nil
 	}
 	name, how := f.resolve(p.inner())
-	switch i := f.column(name); {
+	switch found := f.find(p); {
 	case p.form == whole:
 		w.values, err = cutAll(f.values, how)
 	case p.form == sequence:
 		w.values = []string{strconv.FormatInt(f.number, 10)}
 	case p.form == attached && name == "1" && f.usesWhole && !f.isRow:
 		return w, errors.New("{1} can be the input or a part of a regular expression here; write {} for the input, or {{1}} for the text {1}")
-	case i < 0 && name == "1" && p.form != doubtful && len(f.values) == 1:
+	case len(found) == 0 && name == "1" && p.form != doubtful && len(f.values) == 1:
 		w.values, err = cutAll(f.values, how)
-	case i < 0:
-		return w, f.checkText(p, name)
-	case slices.Contains(f.columns[i+1:], name):
-		return w, fmt.Errorf("the input has two columns %q: rename one", name)
+	case len(found) == 0:
+		return f.text(p)
+	case len(found) > 1:
+		return w, fmt.Errorf("the input has two columns for %s, %q and %q: rename one", p.text, f.columns[found[0]], f.columns[found[1]])
 	default:
-		w.values, err = cutAll(f.values[i:i+1], how)
+		w.values, err = cutAll(f.values[found[0]:][:1], how)
 	}
 	for _, v := range w.values {
 		f.size += len(v) + 1
@@ -395,33 +392,13 @@ func (f *filler) word(p piece) (w word, err error) {
 	return w, err
 }
 
-// checkText returns an error if braces name no column, although the user has probably meant one.
-func (f *filler) checkText(p piece, name string) error {
+// text returns the word for braces that name no column, or an error if they must name one.
+func (f *filler) text(p piece) (word, error) {
 	switch {
-	case p.form != doubtful && f.isRow:
-		return fmt.Errorf("the input has no column %q, only %.200q; write {%s} if the command needs the text %s", name, strings.Join(f.columns, ", "), p.text, p.text)
-	case p.form == numbered, p.form == attached, p.form == named && !f.usesWhole:
-		return fmt.Errorf("the command has %s, but the input has no columns; write {} for the input, or {%s} for the text %s", p.text, p.text, p.text)
-	case formOf(p.inner()) == doubtful:
-		for _, column := range f.columns {
-			if formOf(column) == doubtful && isTypo(name, column) {
-				return fmt.Errorf("the input has no column %q; did you mean {%s}?", name, column)
-			}
-		}
+	case p.doubled && f.rightSpelling(p) != "": // the outer braces remain
+		return word{text: p.inner()}, nil
+	case p.form == doubtful, p.form == named && f.usesWhole && !f.isRow:
+		return word{text: p.text}, nil
 	}
-	return nil
-}
-
-// isTypo reports whether two names differ only in case, or in at most two adjacent bytes.
-func isTypo(a, b string) bool {
-	a, b = strings.ToLower(a), strings.ToLower(b)
-	same := 0
-	for ; a != "" && b != "" && a[0] == b[0]; same++ {
-		a, b = a[1:], b[1:]
-	}
-	for ; a != "" && b != "" && a[len(a)-1] == b[len(b)-1]; same++ {
-		a, b = a[:len(a)-1], b[:len(b)-1]
-	}
-	differ := max(len(a), len(b))
-	return differ <= 2 && same > 2*differ
+	return word{}, f.lacks(p)
 }

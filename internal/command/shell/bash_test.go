@@ -197,13 +197,17 @@ func TestBashRefusesUncertainPlaces(t *testing.T) {
 func TestGeneratedLinesDoNotPanic(t *testing.T) {
 	random := rand.New(rand.NewPCG(42, 2))
 	parts := strings.Split("{,},{},{},$,(,),((,)),[[ , ]],\\,',\",`,#,<<,<<-,\n,\r\n,\t, , ,|,|,|&,!,>,;,a,a,=,./a,\\\n,time ,let ,coproc ", ",")
-	for range 30_000 {
+	for range 10_000 {
 		line := ""
 		for range 1 + random.IntN(10) {
 			line += parts[random.IntN(len(parts))]
 		}
 		_, _, _ = expand(line, "1")
-		Misread(line)
+		misread(line)
+		for _, l := range []Line{{Command: []string{line}, Shell: true}, {Command: []string{"sh", "-c", line}}} {
+			_, _ = expandLine(l, "a b")
+			variablesOf(l.unchanged())
+		}
 		Rename(line, Programs(line))
 	}
 }

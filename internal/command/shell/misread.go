@@ -7,9 +7,9 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Misread returns the first construct in a script that bash knows and the /bin/sh of many systems does not, or "". The script
+// misread returns the first construct in a script that bash knows and the /bin/sh of many systems does not, or "". The script
 // can have placeholders.
-func Misread(script string) string {
+func misread(script string) string {
 	file := parseTemplate(script)
 	documents := map[*syntax.Word]bool{}
 	for node := range syntax.Preorder(file) {
@@ -44,6 +44,10 @@ func onlyBash(node syntax.Node, documents map[*syntax.Word]bool) string {
 		return when(n.Op == syntax.PipeAll, "|&")
 	case *syntax.SglQuoted:
 		return when(n.Dollar, "$'…'")
+	case *syntax.DblQuoted:
+		return when(n.Dollar, `$"…"`)
+	case *syntax.ArithmExp:
+		return when(n.Bracket, "$[…]")
 	case *syntax.FuncDecl:
 		return when(n.RsrvWord, "function")
 	case *syntax.Assign:
@@ -87,8 +91,6 @@ var caseChanges = []syntax.ParExpOperator{syntax.UpperFirst, syntax.UpperAll, sy
 
 func onlyBashParameter(p *syntax.ParamExp) string {
 	switch {
-	case p.Param != nil && slices.Contains(bashVariables, p.Param.Value):
-		return "$" + p.Param.Value
 	case p.Index != nil:
 		return "arrays"
 	case p.Slice != nil:

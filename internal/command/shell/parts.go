@@ -26,12 +26,9 @@ func endOf(node syntax.Node) (end uint) {
 	return end
 }
 
-// exportOfFunctions is the pattern of "export -f" and "declare -f".
-const exportOfFunctions = `\b(export|declare|typeset)(\s+-\w+)*\s+-\w*f`
-
 // passesFunctions matches the ways in which a script exports or prints its functions, or runs further code that can.
 var passesFunctions = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(exportOfFunctions + `|\bset(\s+[-+\w]+)*\s+-\w*a|\b(allexport|type|eval|source)\b|(^|[\s;&|(])\.\s`)
+	return regexp.MustCompile(`\b(export|declare|typeset)(\s+-\w+)*\s+-\w*f|\bset(\s+[-+\w]+)*\s+-\w*a|\b(allexport|type|eval|source)\b|(^|[\s;&|(])\.\s`)
 })
 
 // portableParts returns the functions that another shell may run, as with "export -f" and xargs, or "declare -f" and ssh. That

@@ -14,42 +14,68 @@ import (
 	"farm/internal/command/argv"
 )
 
-// place describes where a value stands in a script for bash.
+// place describes where a value stands in a script.
 type place struct {
-	quoting  quoting
-	inList   bool   // the values of a row become several words
-	number   bool   // bash evaluates the value, so it must be a whole number
-	hasBase  bool   // it follows a base such as 10#
-	portable bool   // it is in one of the portableParts
-	refusal  string // where it stands, if no value stays text there
+	quoting   quoting
+	isBash    bool
+	inList    bool   // the values of a row become several words
+	number    bool   // the shell evaluates the value, so it must be a whole number
+	inCommand bool   // it evaluates only the output of a command with the value, as in $(($(wc -l <{}) + 1))
+	hasBase   bool   // it follows a base such as 10#
+	portable  bool   // it is in one of the portableParts
+	refusal   string // where it stands, if no value stays text there
+
+	// The other fields are for a value that becomes a part of the script.
+	joins              bool   // it would continue the syntax before it, as in $name{}
+	isFree             bool   // without quotes, it would be a part of an ordinary word
+	isProgram          bool   // it is in the first word of a command
+	documentEnd        string // of the here-document around it
+	lineStart, lineEnd string // the texts beside it in its line
 }
 
 // check returns an error if a value might not stay text in the place.
 func (p place) check(v argv.Value) error {
 	if p.refusal != "" {
-		return fmt.Errorf("bash cannot keep %s as text %s", v.Placeholder, p.refusal)
+		return p.refuse(v, p.refusal)
 	}
 	if !p.number {
 		return nil
 	}
 	text := strings.Join(v.Texts, " ")
 	switch n, err := strconv.ParseInt(text, 10, 64); {
+	case err != nil && p.inCommand:
+		return p.refuse(v, fmt.Sprintf("in arithmetic, because %.64q is not a whole number; assign the output of the command to a variable, and use that", text))
 	case err != nil:
-		return fmt.Errorf("bash cannot keep %s as text in arithmetic, because %.64q is not a whole number of 64 bits", v.Placeholder, text)
+		return p.refuse(v, fmt.Sprintf("in arithmetic, because %.64q is not a whole number of 64 bits", text))
 	case n != 0 && !p.hasBase && strings.TrimLeft(text, "+-")[0] == '0':
-		return fmt.Errorf("bash would read %.64q as an octal number in arithmetic; write 10#%s", text, v.Placeholder)
+		return fmt.Errorf("the shell would read %.64q as an octal number in arithmetic; with bash, write 10#%s", text, v.Placeholder)
 	}
 	return nil
 }
 
+func (p place) refuse(v argv.Value, where string) error {
+	return fmt.Errorf("the shell cannot keep %s as text %s", v.Placeholder, where)
+}
+
 const (
 	useVariable = `; assign it to a variable at the start, and use that`
+	useArgument = `; pass it as an argument, as in sh -c 'wc "$1"' sh {}`
 	asName      = "as the name of a variable"
 )
 
-// locate returns the place of each value. texts are the parts of the script around them.
-func locate(file *syntax.File, texts []string, portable parts) []place {
-	places := slices.Repeat([]place{{refusal: "in a comment"}}, len(texts)-1)
+// locate returns the place of each value in a script with marks, by the number of the value.
+func locate(script string, file *syntax.File, isBash bool) map[int]place {
+	places, around := map[int]place{}, map[int][2]string{}
+	texts := strings.Split(script, mark)
+	for i := 1; i+1 < len(texts); i += 2 {
+		if n, err := strconv.Atoi(texts[i]); err == nil && n >= 0 {
+			places[n], around[n] = place{refusal: "in a comment", joins: joinsValue().MatchString(texts[i-1])}, [2]string{texts[i-1], texts[i+1]}
+		}
+	}
+	var portable parts
+	if isBash {
+		portable = portableParts(script, file)
+	}
 	var path []syntax.Node
 	syntax.Walk(file, func(node syntax.Node) bool {
 		var text string
@@ -65,9 +91,11 @@ func locate(file *syntax.File, texts []string, portable parts) []place {
 		path = append(path, node)
 		pieces := strings.Split(text, mark)
 		for i := 1; i < len(pieces); i += 2 {
-			if n, err := strconv.Atoi(pieces[i]); err == nil && n < len(places) {
-				places[n] = placeOf(path, texts[n], texts[n+1])
-				places[n].portable = portable.contain(node.Pos().Offset())
+			n, err := strconv.Atoi(pieces[i])
+			if beside, ok := around[n]; ok && err == nil {
+				p := placeOf(path, beside[0], beside[1], isBash)
+				p.portable = portable.contain(node.Pos().Offset())
+				places[n] = p
 			}
 		}
 		return true
@@ -78,18 +106,32 @@ func locate(file *syntax.File, texts []string, portable parts) []place {
 // rangeEnd matches the start of a range such as {1..9} whose next character would be a value.
 var rangeEnd = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{[-\w.]*\.\.-?$`) })
 
+// joinsValue matches a text after which a value would be a part of a variable's name, or of an escape.
+var joinsValue = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])(\\\\)*(\$\w*|\\)$`) })
+
 // placeOf returns the place of a value in the last node of path, between two texts.
-func placeOf(path []syntax.Node, before, after string) place {
-	p := place{quoting: quotingOf(path), hasBase: strings.HasSuffix(before, "#")}
+func placeOf(path []syntax.Node, before, after string, isBash bool) place {
+	p := place{quoting: quotingOf(path), isBash: isBash, hasBase: strings.HasSuffix(before, "#")}
+	p.joins = p.quoting != inSingle && joinsValue().MatchString(before)
+	p.lineStart = before[strings.LastIndexByte(before, '\n')+1:]
+	p.lineEnd, _, _ = strings.Cut(after, "\n")
 	for i, node := range path[:len(path)-1] {
-		p.number = p.number || evaluates(node, path[i+1])
-		p.refusal = cmp.Or(p.refusal, refusalIn(node, path[i+1]))
+		p.enter(node, path[i+1])
 	}
-	switch parent := path[len(path)-3]; parent.(type) { // of the word, if the value has no quotes
-	case *syntax.CallExpr, *syntax.WordIter, *syntax.ArrayElem:
-		p.inList = p.quoting == unquoted
+	switch parent := path[len(path)-3].(type) { // of the word, if the value has no quotes
+	case *syntax.CallExpr:
+		p.inList, p.isFree, p.isProgram = p.quoting == unquoted, true, parent.Args[0] == path[len(path)-2]
+	case *syntax.WordIter, *syntax.ArrayElem:
+		p.inList, p.isFree = p.quoting == unquoted, true
+	case *syntax.Assign, *syntax.Redirect:
+		p.isFree = true
 	}
-	if p.number && p.quoting == unquoted {
+	lit, ok := path[len(path)-1].(*syntax.Lit)
+	mayBeDescriptor := strings.IndexAny(after, "<>") == 0
+	if mayBeDescriptor || (ok && strings.ContainsAny(lit.Value, "{[~")) {
+		p.isFree = false
+	}
+	if p.number && p.quoting == unquoted && (isBash || !p.inCommand) {
 		p.quoting = inArithmetic
 	}
 	withoutDollar, dollar := strings.CutSuffix(before, "$")
@@ -101,8 +143,30 @@ func placeOf(path []syntax.Node, before, after string) place {
 		p.refusal = `after $; write \$ for a dollar sign`
 	case p.quoting == unquoted && (rangeEnd().MatchString(before) || strings.HasSuffix(before, "{") && strings.HasPrefix(after, "..")):
 		p.refusal = "in a range such as {1..9}; use $(seq FIRST LAST)"
+	case p.quoting == inDollarSingle && !isBash:
+		p.refusal = "in $'…', which needs bash"
 	}
 	return p
+}
+
+// enter adds what a node means for the values in one of its children.
+func (p *place) enter(node, child syntax.Node) {
+	if evaluates(node, child) {
+		p.number, p.inCommand = true, false
+	}
+	switch n := node.(type) {
+	case *syntax.CmdSubst:
+		p.inCommand = p.number
+	case *syntax.Redirect:
+		if child == n.Hdoc {
+			p.documentEnd += withoutQuotes(n.Word.Parts, false) + "\n"
+		}
+	case *syntax.DeclClause:
+		if !p.isBash && n.Variant.Value == "export" { // sh has no arrays, whose indexes it would evaluate
+			return
+		}
+	}
+	p.refusal = cmp.Or(p.refusal, refusalIn(node, child))
 }
 
 // quotingOf returns the quoting of the last node of path.
@@ -180,7 +244,7 @@ func refusalIn(node, child syntax.Node) string {
 func refusalInRedirect(r *syntax.Redirect, child syntax.Node) string {
 	switch {
 	case r.Op == syntax.DplOut || r.Op == syntax.DplIn: // bash expands the word a second time
-		return "after " + r.Op.String() + "; write &> to send both streams to a file"
+		return "after " + r.Op.String() + "; write >FILE 2>&1 to send both streams to a file"
 	case r.Op != syntax.Hdoc && r.Op != syntax.DashHdoc:
 	case child != r.Hdoc:
 		return "as the end of a here-document"

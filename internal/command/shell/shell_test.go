@@ -11,9 +11,11 @@ func TestMisread(t *testing.T) {
 		"a |& b": "|&", "a <<< {x}": "<<<", "source e; a": "source", "echo $(( {n} + $RANDOM ))": "$RANDOM", "a >& log": ">&", "echo ${f/a/b}": "${NAME/OLD/NEW}",
 		"[ a == b ]": "== in a test", "echo -e a": "echo -e",
 		"a {} {.} {/.} {..} {#} 2>&1 | b '&>' \"[[\" ${x:-a} && . ./e": "", "awk '{print $1,$2}' {}": "", "cat <<E\n{a,b}\nE": "", "echo '": "",
+		"SECONDS=5; sleep $SECONDS; echo $UID ${RANDOM:-1}": "", "echo $[1+2]": "$[…]",
 	} {
-		if got := Misread(script); got != want {
-			t.Errorf("%s: %q; want %q", script, got, want)
+		err := Line{Command: []string{script}, Shell: true, Env: map[string]string{"UID": "1"}}.checkPortable()
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), "uses "+want+",")) {
+			t.Errorf("%s: %v; want %q", script, err, want)
 		}
 	}
 }

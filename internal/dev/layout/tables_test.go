@@ -61,7 +61,7 @@ var groups = []place{
 	{pkg: "internal/work/round", uses: []string{"internal/wire", "internal/wire/frame"}},
 	{pkg: "internal/work/wave", uses: []string{"internal/wire", "internal/wire/frame"}},
 	{pkg: "internal/work/...", uses: []string{"api", "internal/work/..."}},
-	{pkg: "internal/command/...", uses: []string{"api", "internal/command/...", "internal/work/...", "internal/base/sys/...", "internal/base/text/advice"}},
+	{pkg: "internal/command/...", uses: []string{"api", "internal/command/...", "internal/work/...", "internal/base/sys/...", "internal/base/text/advice", "internal/base/text/jsonfields"}},
 	{pkg: "internal/run/sandbox/launcher", uses: []string{"internal/run/sandbox/restrict", "internal/run/sandbox/role", "internal/wire"}},
 	{pkg: "internal/run/sandbox/...", uses: []string{"internal/run/sandbox/...", "internal/base/sys/timerslack", "internal/work/kinds"}},
 	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "internal/program/numbers", "internal/program/unsent", "internal/program/schema", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},

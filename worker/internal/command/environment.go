@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
 
@@ -70,6 +72,18 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 		env = setVariable(env, own, v)
 	}
 	return env
+}
+
+// checkExported returns an error if env lacks a variable that the command reads, and that its user has exported. The
+// worker is then unfit for the task, because another one may pass the variable on.
+func (x *execution) checkExported(env []string) error {
+	lacking := slices.DeleteFunc(slices.Clone(x.attempt.Work.Exported), func(name string) bool { return hasVariable(env, name) })
+	if len(lacking) == 0 {
+		return nil
+	}
+	return runner.Unfit(&outcome.Failure{Kind: outcome.Exit,
+		Message: "the command reads your exported $" + strings.Join(lacking, " and $") + ", which it does not get",
+		Advice:  "add --env " + strings.Join(lacking, " --env ") + ", or write ${" + lacking[0] + ":-} if it may be empty"})
 }
 
 // addForLibraries adds the variables that libraries read to env.

@@ -335,6 +335,10 @@ func endingOf(exit sandbox.Exit) runner.Ending {
 
 // start starts the command, and collects its output.
 func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Output, error) {
+	env := x.environment(folder)
+	if err := x.checkExported(env); err != nil {
+		return nil, nil, err
+	}
 	var ours, theirs [2]*os.File
 	var err error
 	closeAll := func(files [2]*os.File) {
@@ -360,7 +364,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	if x.here != nil {
 		start = x.startHere
 	}
-	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
+	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: env,
 		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
 		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost, Warning: syscall.Signal(x.warning.Signal), Warned: x.warning.Lead},
 		Grants: x.grants})

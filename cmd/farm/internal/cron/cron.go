@@ -170,7 +170,6 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 		return err
 	}
 	if o.Task.Shell {
-		work.WarnOfMisreading(a.io, o.Task.Command)
 		work.WarnOfMissingPrograms(a.io, o.Task.Command, o.Task.Shared, o.Task.Grants)
 	}
 	conn, err := a.farm.Connect(ctx, o.addr)

@@ -51,8 +51,8 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 	if len(o.Command) == 0 {
 		return inputs
 	}
-	s := work.Surroundings{Env: o.Env, Here: o.Here, Bash: o.Bash, OwnWorkers: conn.StartedFarm() && !o.hasFleet(), Slurm: o.slurm.Used, Reuse: o.Reuse,
-		OwnAllocation: o.ownAllocation}
+	s := work.Surroundings{Env: o.Env, Here: o.Here, Shell: o.Shell, Bash: o.Bash, OwnWorkers: conn.StartedFarm() && !o.hasFleet(), Slurm: o.slurm.Used, Reuse: o.Reuse,
+		OwnAllocation: o.ownAllocation, IsAwaited: !o.detach}
 	check := work.WarnOfVariables(a.io, o.Command, s)
 	return func(yield func(json.RawMessage, error) bool) {
 		for input, err := range inputs {

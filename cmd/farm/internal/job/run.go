@@ -23,8 +23,11 @@ import (
 type runOptions struct {
 	jobOptions
 	template *argv.Template
-	foldFile string
-	tag      bool
+	// checkSpelling refuses a line that would run, but not as the user has meant it.
+	checkSpelling func(input json.RawMessage) error
+	misspelt      error // waits for the farm, see checkLine
+	foldFile      string
+	tag           bool
 }
 
 func (a *actions) runCommand() *cli.Command {
@@ -42,7 +45,7 @@ func (a *actions) runCommand() *cli.Command {
 			"{#}\tits number\n" +
 			"{NAME}, {2}\ta column of a table, or a value of --grid. {1} is also an input without columns\n" +
 			"{{NAME}}\tthe text {NAME}\n\n" +
-			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell and --bash. ${NAME} is never a placeholder.\n\n" +
+			"A command without a placeholder gets the input as its last argument. Values stay text, also with --shell and --bash, and inside the script of sh -c; only a placeholder that is that whole script is code. ${NAME} is never a placeholder.\n\n" +
 			"Inputs: Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
 			"Each run has an empty folder of its own, with the files of --files, --attach and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create. " +
@@ -121,6 +124,7 @@ func (o *runOptions) validate() (err error) {
 	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
+	o.checkSpelling = shell.Line{Command: o.Command, Shell: o.Shell, Bash: o.Bash, Env: o.Env}.Checker(o.template)
 	return o.jobOptions.validate()
 }
 
@@ -128,9 +132,6 @@ func (o *runOptions) validate() (err error) {
 func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
 	if err := a.chooseInputs(o); err != nil {
 		return err
-	}
-	if o.Shell {
-		work.WarnOfMisreading(a.io, o.Command)
 	}
 	if o.inputs.Preview {
 		return a.previewRun(ctx, o)
@@ -141,6 +142,7 @@ func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
 	}
 	o.display = a.commandDisplay(o.tag)
 	o.checkInput = func(position int64, input json.RawMessage) error { return a.checkLine(o, position, input) }
+	o.checkSpellingAtFarm()
 	o.findUnsent = o.unsentPath
 	if !o.hasNestedOutDir() {
 		defer a.tellOfNestedOutDir(o)

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
@@ -42,12 +43,11 @@ func (a *actions) chooseInputs(o *runOptions) error {
 	if o.tag { // it shows the whole row
 		in.Arguments = slices.Clone[[]string]
 	}
-	noColumns := in.Format == records.Text || (in.sweep.given() && len(in.sweep.axes) == 0)
-	if names := o.template.Names(); len(names) > 0 && noColumns && !o.template.NeedsColumns() {
-		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])
-	}
 	if in.Format == records.Text { // a command that fits no line must not wait for one
 		if _, err := o.template.Expand(json.RawMessage(`"1"`), 1); err != nil {
+			return templateError(err)
+		}
+		if err := o.checkSpelling(json.RawMessage(`"1"`)); err != nil && o.ID == "" {
 			return templateError(err)
 		}
 	}
@@ -83,7 +83,7 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 			return err
 		}
 		line, err := o.template.Preview(input, number+1)
-		if err != nil {
+		if err := cmp.Or(err, o.checkSpelling(input)); err != nil {
 			return templateError(fmt.Errorf("%s: %w", text.Input(uint64(number)), err))
 		}
 		number++
@@ -95,30 +95,42 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 	return nil
 }
 
-// checkLine returns an error if an input has no command line. For the first input it also prints warnings.
+// checkLine returns an error if an input has no command line, or a misspelt one. With --id, the error for the
+// spelling waits until the farm has said whether the job is new.
 func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage) error {
-	if position == 0 {
-		a.warnOfLine(o, input)
+	if position == 0 && o.Shell {
+		if shared, err := work.SharedFiles(o.shared); err == nil {
+			work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
+		}
 	}
+	atInput := func(err error) error { return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err)) }
 	if _, err := o.template.Expand(input, position+1); err != nil {
-		return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err))
+		return atInput(err)
+	}
+	switch err := o.checkSpelling(input); {
+	case err == nil:
+	case o.ID == "":
+		return atInput(err)
+	case o.misspelt == nil:
+		o.misspelt = atInput(err)
 	}
 	return nil
 }
 
-// warnOfLine tells the user of the parts of the command that will probably not work for the first input.
-func (a *actions) warnOfLine(o *runOptions, input json.RawMessage) {
-	if name := o.template.UnsetVariable(input); name != "" {
-		a.io.Message("warning: ${%s} is a variable and stays as it is; write {%[1]s} for the column", name)
-	}
-	if braces, column := o.template.FieldInText(input); braces != "" {
-		a.io.Message("warning: %s stays as it is, because a placeholder cannot select a part of a column; pass {%s} whole, or make a column of the field first", braces, column)
-	}
-	if text := o.template.PointsInText(); text != "" {
-		a.io.Message("%s becomes a name without its extensions; write {%[1]s} if the command needs this text", text)
-	}
-	if shared, err := work.SharedFiles(o.shared); err == nil && o.Shell {
-		work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
+// checkSpellingAtFarm adds the error that checkLine has kept to the checks that need the farm. A job that already
+// has tasks keeps its line, because any other would be a conflict.
+func (o *runOptions) checkSpellingAtFarm() {
+	others := o.check
+	o.check = func(ctx context.Context, conn *connect.Connection) error {
+		if o.misspelt != nil {
+			if job, err := conn.JobHandle(o.ID).Get(ctx); err != nil || job.Total == 0 {
+				return o.misspelt
+			}
+		}
+		if others == nil {
+			return nil
+		}
+		return others(ctx, conn)
 	}
 }
 

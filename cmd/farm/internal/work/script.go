@@ -23,13 +23,6 @@ func BashFlag(to *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "bash", Usage: "run the command with bash, and fail if a command or any stage of a pipe fails. A stage that \"| head\" ends is no failure", Destination: to}
 }
 
-// WarnOfMisreading tells the user if a command for /bin/sh needs bash. It is no error, because /bin/sh is bash on some systems.
-func WarnOfMisreading(streams *console.Streams, command []string) {
-	if construct := shell.Misread(strings.Join(command, " ")); construct != "" {
-		streams.Message("warning: the command uses %s, which %s misreads or refuses on many systems; use --bash instead of --shell", construct, argv.Shell)
-	}
-}
-
 // WarnOfMissingPrograms tells the user of a program with a relative path that a script for /bin/sh will probably not find,
 // because that shell goes on after such a failure. shared is as in tasks.Task.
 func WarnOfMissingPrograms(streams *console.Streams, command []string, shared map[string]string, grants []string) {

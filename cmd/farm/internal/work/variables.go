@@ -21,13 +21,15 @@ import (
 type Surroundings struct {
 	Env  map[string]string // as in tasks.Task
 	Here bool
-	Bash bool
+	// Shell and Bash are as in tasks.Task.
+	Shell, Bash bool
 	// OwnWorkers means that all workers have the environment of this process.
 	OwnWorkers bool
 	// Slurm means that the command runs in allocations of its job. With Here, it then has the environment of this process.
 	Slurm         bool
 	OwnAllocation bool // each run has one of them to itself
 	Reuse         bool
+	IsAwaited     bool // the user waits, and sees each failure
 }
 
 var (
@@ -64,8 +66,9 @@ const (
 	maxScriptBytes = 128 << 10
 )
 
-// VariableCheck names each exported variable once that some work mentions, but that does not travel. That is no error, because
-// a worker can pass on a variable of its own. farm never sends one unasked, because it can be a secret.
+// VariableCheck names each exported variable once that some work mentions, but that does not travel. farm never sends one
+// unasked, because it can be a secret. A mention can be harmless, so it is no error. If the user waits, the check leaves out what a
+// shell on the command line certainly reads, because the worker refuses to start without that.
 type VariableCheck struct {
 	streams *console.Streams
 	place   Surroundings
@@ -79,6 +82,11 @@ type VariableCheck struct {
 // WarnOfVariables checks a command line and the scripts that it names. The result can check the inputs of that command.
 func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) *VariableCheck {
 	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}, followed: map[string]bool{}}
+	if s.IsAwaited && !s.isBatch() {
+		for _, name := range (shell.Line{Command: command, Shell: s.Shell, Bash: s.Bash, Env: s.Env}).Exported() {
+			c.told[name] = true
+		}
+	}
 	c.check("the command", command...)
 	c.ofInputs = true
 	return c
@@ -133,12 +141,11 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 		}
 	}
 	if len(names) > 0 {
-		lack := "the runs do not get"
+		format := "%s names your %s %s, which farm does not send; if the runs need your value, add --env %s"
 		if c.place.isBatch() && c.place.Reuse {
-			lack = "--reuse does not compare"
+			format = "warning: %s names your %s %s, which --reuse does not compare; add --env %s"
 		}
-		c.streams.Message("warning: %s names your %s %s, which %s; add --env %s",
-			source, present.Noun(len(names), "variable"), strings.Join(names, ", "), lack, strings.Join(names, " --env "))
+		c.streams.Message(format, source, present.Noun(len(names), "variable"), strings.Join(names, ", "), strings.Join(names, " --env "))
 	}
 	if c.place.Slurm {
 		c.warnOfAllocation(source, mentioned)

@@ -23,6 +23,7 @@ func TestWarnOfVariables(t *testing.T) {
 		want string
 	}{
 		{`awk -v m="$MINIMUM"`, Surroundings{Here: true}, "--env MINIMUM"},
+		{`echo $MINIMUM`, Surroundings{Shell: true, IsAwaited: true}, ""}, // the worker decides
 		{`sh -c 'echo ${MINIMUM:=1} ${#TERM}'`, Surroundings{}, "--env MINIMUM --env TERM"},
 		{`echo $((1-MINIMUM))`, Surroundings{}, "--env MINIMUM"},
 		{`MINIMUM=$MINIMUM tool`, Surroundings{}, "--env MINIMUM"},
@@ -34,7 +35,7 @@ func TestWarnOfVariables(t *testing.T) {
 		{`$JAVA_HOME/bin/java`, Surroundings{Here: true}, ""},
 		{`$JAVA_HOME/bin/java`, Surroundings{OwnWorkers: true}, ""},
 		{`echo $MINIMUM`, Surroundings{Env: map[string]string{"MINIMUM": ""}}, ""},
-		{`echo $MINIMUM`, Surroundings{Slurm: true}, "the runs do not get"},
+		{`echo $MINIMUM`, Surroundings{Slurm: true}, "farm does not send"},
 		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true}, ""},
 		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true, Reuse: true}, "--reuse does not compare; add --env MINIMUM"},
 		{`mkdir /scratch/$SLURM_JOB_ID`, Surroundings{Slurm: true}, "add $FARM_TASK"},

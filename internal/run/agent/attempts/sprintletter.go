@@ -85,7 +85,7 @@ func isPlainMessage(w *api.Work) bool {
 	numbers := w.First | w.ReadAt | w.Repeat | uint64(w.DividedAfter)
 	texts := len(w.Source) + len(w.Engine) + len(w.DefaultEngine) + len(w.Handler) + len(w.Host)
 	data := len(w.Input) + len(w.Declared) + len(w.Purpose)
-	lists := len(w.Originals) + len(w.Args) + len(w.Files) + len(w.Argv) + len(w.Env) + len(w.Named) + len(w.Folders)
+	lists := len(w.Originals) + len(w.Args) + len(w.Files) + len(w.Argv) + len(w.Env) + len(w.Named) + len(w.Folders) + len(w.Exported)
 	hasFlag := w.Divisible || w.Automatic || w.Yielded || w.KeepFiles || w.KeepFailedFiles
 	hasPart := w.Set != nil || w.FoldPart != nil
 	hasMore := numbers != 0 || texts+data+lists > 0 || hasFlag || hasPart

@@ -29,9 +29,11 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 		return nil, err
 	}
 	if len(m.Command) > 0 {
-		if m.Template, err = shell.Template(m.Command, m.Shell, m.Bash); err != nil {
+		t, err := shell.Template(m.Command, m.Shell, m.Bash)
+		if err != nil {
 			return nil, conn.Invalid(err)
 		}
+		m.setTemplate(ctx, t)
 	}
 	inputs, stop := m.ReadInputs(ctx)
 	defer stop()

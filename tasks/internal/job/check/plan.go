@@ -36,6 +36,8 @@ type Plan struct {
 	anyFitted     atomic.Bool   // fitted has had an entry
 	staysUnfitted atomic.Bool   // see MatchTask
 
+	commandLine lineMaker // nil without Template
+
 	Source      string            // cell of the job, or of its fold
 	Template    *argv.Template    // of a command
 	Attachments cargo.Attachments // of the job
@@ -101,9 +103,11 @@ func (m *Plan) load(ctx context.Context) error {
 	}
 	content := cargo.Content{Program: m.Program, Shared: m.Shared, Files: m.Files, Grants: m.Grants, Attributes: m.Attributes, Store: m.Supplied}
 	if m.Program == nil {
-		if m.Template, err = m.parseTemplate(&content); err != nil {
+		t, err := m.parseTemplate(&content)
+		if err != nil {
 			return err
 		}
+		m.setTemplate(ctx, t)
 	}
 	if m.Attachments, err = content.Attachments(ctx); err != nil || m.InputFiles == nil {
 		return err
@@ -113,10 +117,12 @@ func (m *Plan) load(ctx context.Context) error {
 }
 
 // loadHere is the end of load for a map with Here.
-func (m *Plan) loadHere(ctx context.Context) (err error) {
-	if m.Template, err = shell.Template(m.Command, m.Shell, m.Bash); err != nil {
+func (m *Plan) loadHere(ctx context.Context) error {
+	t, err := shell.Template(m.Command, m.Shell, m.Bash)
+	if err != nil {
 		return conn.Invalid(err)
 	}
+	m.setTemplate(ctx, t)
 	if err := argv.CheckEnv(here.Environment()); err != nil {
 		return conn.Invalid(err)
 	}
@@ -168,7 +174,7 @@ func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 	}
 	b := describe.Batch{First: first, Inputs: inputs, Wait: wait}
 	if m.Template != nil {
-		if b.Command, err = m.Template.Expand(inputs[0], int64(first)+1); err != nil {
+		if b.Command, err = m.commandLine(inputs[0], first); err != nil {
 			return nil, fmt.Errorf("input %d: %w", first, conn.Invalid(err))
 		}
 	}

@@ -193,7 +193,7 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
 		Engine: s.Engine, Strict: s.Strict, KeepFiles: s.KeepFiles, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.stopAfter(), Speculate: s.Speculate,
-		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue}
+		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue, IgnoreExported: true}
 	optionsToMap.Copy(&m, options)
 	inputs = s.Inputs
 	if s.Files != nil {

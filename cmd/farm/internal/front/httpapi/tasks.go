@@ -56,7 +56,7 @@ func submitTask(c *call) error {
 	}
 	options.At = s.NotBefore
 	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs.slice(), Handler: s.Handler, Input: s.Input,
-		Command: s.Command, Env: s.Env, Args: s.Args}
+		Command: s.Command, Env: s.Env, IgnoreExported: true, Args: s.Args}
 	optionsToTask.Copy(&t, options)
 	return c.submit(t)
 }

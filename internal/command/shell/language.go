@@ -18,69 +18,90 @@ func BashLine(script string) []string { return []string{"bash", "-e", "-o", "pip
 // strictSubstitutions makes $(…) stop at a failure too. Versions before 4.4 lack the option.
 const strictSubstitutions = "shopt -s inherit_errexit 2>&- || :; "
 
-// Bash is the argv.Language of bash. Values are further arguments, which the script reads through variables, so bash never
-// parses one. Only a function that may run in another shell has its values as quoted text. The zero value is ready, and it is safe for concurrent use.
-type Bash struct {
-	last atomic.Pointer[compiled] // the inputs of a job usually have the same script
+// language is the argv.Language of bash and of /bin/sh. Values are further arguments, which the script reads through variables, so
+// the shell never parses one. Only a function that may run in another bash has its values as quoted text. It is safe for concurrent use.
+type language struct {
+	isBash bool
+	last   atomic.Pointer[compiled] // the inputs of a job usually have the same script
 }
 
 // compiled is a script in which the places of the values are known.
 type compiled struct {
 	texts   []string
 	guarded []string // the same after guardPipes
-	places  []place
+	places  map[int]place
+	inner   nesting
 }
 
 // mark stands for a value while a script is parsed, before and after the number of the value. It is a character for private use.
 const mark = "\uE000"
 
-func compile(texts []string) (*compiled, error) {
+// withMarks returns a script with a mark for each value between the texts.
+func withMarks(texts []string) (string, error) {
 	var script strings.Builder
 	for i, text := range texts {
 		if strings.Contains(text, mark) {
-			return nil, errors.New("farm reserves the character U+E000 in a command for bash: write $'\\uE000'")
+			return "", errors.New("farm reserves the character U+E000 in a script: write $'\\uE000' for bash")
 		}
 		if i > 0 {
 			script.WriteString(mark + strconv.Itoa(i-1) + mark)
 		}
 		script.WriteString(text)
 	}
-	file, err := parse(script.String())
-	if err != nil {
-		return nil, fmt.Errorf("the command is not valid for bash: %w; correct it, or put it into a script", err)
+	return script.String(), nil
+}
+
+func (l *language) compile(texts []string) (*compiled, error) {
+	c := &compiled{texts: texts, guarded: texts, inner: make(nesting, len(texts)-1)}
+	if !l.isBash && len(texts) == 1 {
+		return c, nil
 	}
-	c := &compiled{texts: texts, places: locate(file, texts, portableParts(script.String(), file))}
-	for i, text := range strings.Split(guardPipes(script.String(), file), mark) {
+	script, err := withMarks(texts)
+	if err != nil {
+		return nil, err
+	}
+	file, err := parseFor(script, l.isBash)
+	if err != nil {
+		return nil, fmt.Errorf("the command is not valid for the shell: %w; correct it, or put it into a script", err)
+	}
+	c.places = locate(script, file, l.isBash)
+	c.inner.addScript(file)
+	if !l.isBash {
+		return c, nil
+	}
+	c.guarded = nil
+	for i, text := range strings.Split(guardPipes(script, file), mark) {
 		if i%2 == 0 {
 			c.guarded = append(c.guarded, text)
 		}
 	}
-	if strings.Contains(script.String(), "$(") {
+	if strings.Contains(script, "$(") {
 		c.guarded[0] = strictSubstitutions + c.guarded[0]
 	}
 	return c, nil
 }
 
-// check returns the compiled script, or an error if a value might not stay text in it.
-func (b *Bash) check(texts []string, values []argv.Value) (c *compiled, err error) {
-	c = b.last.Load()
+// prepare returns the compiled script and the values for it, or an error if a value might not stay text.
+func (l *language) prepare(texts []string, values []argv.Value) (c *compiled, quoted []argv.Value, err error) {
+	c = l.last.Load()
 	if c == nil || !slices.Equal(c.texts, texts) {
-		if c, err = compile(texts); err != nil {
-			return nil, err
+		if c, err = l.compile(texts); err != nil {
+			return nil, nil, err
 		}
-		b.last.Store(c)
+		l.last.Store(c)
 	}
 	for i, v := range values {
 		if err := c.places[i].check(v); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return c, nil
+	quoted, err = c.inner.quote(values)
+	return c, quoted, err
 }
 
 // Args implements argv.Language.
-func (b *Bash) Args(texts []string, values []argv.Value) ([]string, error) {
-	c, err := b.check(texts, values)
+func (l *language) Args(texts []string, values []argv.Value) ([]string, error) {
+	c, values, err := l.prepare(texts, values)
 	if err != nil {
 		return nil, err
 	}
@@ -98,15 +119,22 @@ func (b *Bash) Args(texts []string, values []argv.Value) ([]string, error) {
 		start.WriteString("farm_" + n + "=${" + n + "}; ")
 		return p.quoting.reference("${farm_" + n + "}")
 	})
-	if len(passed) == 0 {
-		return BashLine(body), nil
+	if len(passed) > 0 {
+		body = start.String() + "set --; " + body
 	}
-	return slices.Concat(BashLine(start.String()+"set --; "+body), []string{"bash"}, passed), nil
+	line, name := []string{argv.Shell, "-c", body}, "sh"
+	if l.isBash {
+		line, name = BashLine(body), "bash"
+	}
+	if len(passed) == 0 {
+		return line, nil
+	}
+	return slices.Concat(line, []string{name}, passed), nil
 }
 
 // Preview implements argv.Language.
-func (b *Bash) Preview(texts []string, values []argv.Value) (string, error) {
-	c, err := b.check(texts, values)
+func (l *language) Preview(texts []string, values []argv.Value) (string, error) {
+	c, values, err := l.prepare(texts, values)
 	if err != nil {
 		return "", err
 	}
@@ -117,21 +145,21 @@ func (c *compiled) join(texts []string, values []argv.Value, write func(value st
 	var b strings.Builder
 	for i, v := range values {
 		b.WriteString(texts[i])
-		parts := v.Texts
-		if !c.places[i].inList {
+		p, parts := c.places[i], v.Texts
+		if !p.inList && (p.isBash || p.quoting == unquoted) { // between quotes, both forms are one word
 			parts = []string{strings.Join(parts, " ")}
 		}
 		for j, part := range parts {
 			if j > 0 {
 				b.WriteByte(' ')
 			}
-			b.WriteString(write(part, c.places[i]))
+			b.WriteString(write(part, p))
 		}
 	}
 	return b.String() + texts[len(values)]
 }
 
-// quoting is the way in which bash reads the text around a value.
+// quoting is the way in which a shell reads the text around a value.
 type quoting uint8
 
 const (
@@ -166,13 +194,16 @@ func (q quoting) literal(value string) string {
 	}
 }
 
+// nothing is an expansion without a text.
+const nothing = "${0:+}"
+
 // constant is like literal, but the value never joins the text around it to a name, or to the end of a here-document.
 func (q quoting) constant(value string) string {
 	switch q {
 	case inDocument:
 		return "$(printf %s " + unquoted.literal(value) + ")"
 	case inArithmetic:
-		return "${0:+}" + value
+		return nothing + value
 	default:
 		return q.outside(unquoted.literal(value))
 	}

@@ -1,0 +1,125 @@
+package shell
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"farm/internal/command/argv"
+)
+
+// Template returns the template of a command line for bash, for /bin/sh, or for no shell.
+func Template(command []string, sh, bash bool) (*argv.Template, error) {
+	switch {
+	case sh || bash:
+		return argv.ParseScript(command, &language{isBash: bash})
+	case slices.ContainsFunc(command, isShell):
+		return argv.Parse(command, new(plainLine).quote)
+	}
+	return argv.Parse(command, nil)
+}
+
+// Line is a command line as the user has written it.
+type Line struct {
+	Command     []string
+	Shell, Bash bool
+	Env         map[string]string
+}
+
+// Args returns the arguments that run the script of a line without placeholders.
+func (l Line) Args() ([]string, error) {
+	if err := l.checkPortable(); err != nil {
+		return nil, err
+	}
+	return (&language{isBash: l.Bash}).Args([]string{strings.Join(l.Command, " ")}, nil)
+}
+
+// Checker returns a function that refuses the line for an input if it would run, but would not do what
+// the user has meant. t is the template of the line. The function is safe for concurrent use.
+func (l Line) Checker(t *argv.Template) func(input json.RawMessage) error {
+	if err := l.checkPortable(); err != nil {
+		return func(json.RawMessage) error { return err }
+	}
+	use := variablesOf(l.unchanged())
+	unset := use.unset
+	for _, name := range t.Variables() {
+		if !use.known[name] && !assigns(strings.Join(l.Command, " "), name) {
+			unset = append(unset, name)
+		}
+	}
+	unset = slices.DeleteFunc(unset, func(name string) bool {
+		_, isSent := l.Env[name]
+		return isSent || os.Getenv(name) != ""
+	})
+	return func(input json.RawMessage) error { return t.CheckSpelling(input, unset) }
+}
+
+// unchanged returns the arguments that would run the line as it is written.
+func (l Line) unchanged() []string {
+	switch {
+	case l.Bash:
+		return BashLine(argv.Script(l.Command))
+	case l.Shell:
+		return []string{argv.Shell, "-c", argv.Script(l.Command)}
+	}
+	return l.Command
+}
+
+// assigns reports whether code in any language sets a variable, as in $n = 1 or const n = 1. An
+// argument such as n=${n} or --n=1 does not.
+func assigns(code, name string) bool {
+	name = regexp.QuoteMeta(name)
+	assignment := regexp.MustCompile(`(?:^|[^-\w])` + name + ` ?=([^\s;]*\$\{` + name + `\b)?`)
+	return slices.ContainsFunc(assignment.FindAllStringSubmatch(code, -1), func(m []string) bool { return m[1] == "" })
+}
+
+// Exported returns the variables of this process that the scripts in a line read, and that can only come
+// from their environment. It leaves out those of Env, and those with a default, as in ${MODE:-fast}.
+func (l Line) Exported() []string {
+	args := l.unchanged()
+	mayRead := func(arg string) bool { return strings.Contains(arg, "$") || strings.Contains(arg, "((") }
+	if !slices.ContainsFunc(args, mayRead) || !slices.ContainsFunc(args, l.namesExported) { // this saves most parsing
+		return nil
+	}
+	names := slices.DeleteFunc(variablesOf(args).needed, func(name string) bool { return !l.isExported(name) })
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (l Line) namesExported(arg string) bool {
+	words := strings.FieldsFunc(arg, func(r rune) bool { return !isInName(r) })
+	return slices.ContainsFunc(words, l.isExported)
+}
+
+func (l Line) isExported(name string) bool {
+	_, isSent := l.Env[name]
+	return !isSent && os.Getenv(name) != "" && !slices.Contains(folderVariables, name)
+}
+
+// folderVariables are in every run. Many scripts read only these, and then need no parsing.
+var folderVariables = []string{"HOME", "PATH", "PWD", "TMPDIR"}
+
+// isInName reports whether the name of a variable can have a character.
+func isInName(r rune) bool {
+	return r == '_' || ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+}
+
+// checkPortable returns an error if a script for /bin/sh needs bash.
+func (l Line) checkPortable() error {
+	if !l.Shell {
+		return nil
+	}
+	construct := misread(argv.Script(l.Command))
+	for _, name := range variablesOf(l.unchanged()).needed {
+		if _, isSent := l.Env[name]; construct == "" && !isSent && slices.Contains(bashVariables, name) {
+			construct = "$" + name
+		}
+	}
+	if construct == "" {
+		return nil
+	}
+	return fmt.Errorf("the command uses %s, which %s misreads or refuses on many systems; use --bash instead of --shell", construct, argv.Shell)
+}

@@ -1,0 +1,171 @@
+package shell
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// ownVariables get their values from each shell, and bashOwnVariables from bash.
+var (
+	ownVariables     = []string{"_", "IFS", "OLDPWD", "OPTARG", "OPTIND", "PPID", "PWD", "SHLVL"}
+	bashOwnVariables = []string{"BASH", "COLUMNS", "HOSTNAME", "HOSTTYPE", "LINES", "MACHTYPE", "OSTYPE", "SHELL"}
+)
+
+// variableUse describes what the scripts of a command line do with variables.
+type variableUse struct {
+	unset  []string        // are read, and the script has neither set them nor a default for them
+	needed []string        // those of them that can only come from the environment of the command
+	known  map[string]bool // are set or have a default, anywhere
+}
+
+// variablesOf returns the use of variables in the scripts among some arguments.
+func variablesOf(args []string) *variableUse {
+	use := &variableUse{known: map[string]bool{}}
+	(&scope{use: use, set: map[string]bool{}}).innerScripts(args)
+	return use
+}
+
+// scope follows the variables of one shell through its script. All branches count as taken.
+type scope struct {
+	use       *variableUse
+	set       map[string]bool
+	isOpen    bool                    // code that farm cannot see may have set any variable
+	functions map[string]*syntax.Stmt // those that the script has not called yet
+}
+
+func (s *scope) innerScripts(args []string) {
+	for _, script := range innerScripts(args) {
+		hasUnknownStarter := programIn(args) != script.shell // such as docker or conda run
+		inner := &scope{use: s.use, set: maps.Clone(s.set), isOpen: s.isOpen || script.readsProfile || hasUnknownStarter}
+		for _, name := range ownVariables {
+			inner.set[name] = true
+		}
+		if strings.HasSuffix(args[script.shell], "bash") {
+			for _, name := range slices.Concat(bashOwnVariables, bashVariables) {
+				inner.set[name] = true
+			}
+		}
+		for _, arg := range args[:script.shell] {
+			if name, _, ok := strings.Cut(arg, "="); ok { // for env
+				inner.define(name)
+			}
+		}
+		inner.functions = map[string]*syntax.Stmt{}
+		syntax.Walk(parseTemplate(args[script.script]), inner.visit)
+		for _, name := range slices.Sorted(maps.Keys(inner.functions)) { // a trap or xargs can call them
+			inner.enter(name)
+		}
+	}
+}
+
+// enter follows the body of a function, if this is its first call.
+func (s *scope) enter(function string) {
+	if body := s.functions[function]; body != nil {
+		delete(s.functions, function)
+		syntax.Walk(body, s.visit)
+	}
+}
+
+func (s *scope) define(name string) { s.set[name], s.use.known[name] = true, true }
+
+func (s *scope) read(name string) {
+	if s.set[name] || !syntax.ValidName(name) {
+		return
+	}
+	s.use.unset = append(s.use.unset, name)
+	if !s.isOpen {
+		s.use.needed = append(s.use.needed, name)
+	}
+}
+
+func (s *scope) visit(node syntax.Node) bool {
+	switch n := node.(type) {
+	case *syntax.FuncDecl:
+		if n.Name != nil {
+			s.functions[n.Name.Value] = n.Body
+		}
+		return false
+	case *syntax.ParamExp:
+		return s.parameter(n)
+	case *syntax.Assign:
+		if n.Value != nil {
+			syntax.Walk(n.Value, s.visit) // before the variable is set, as in PATH=$PATH:bin
+		}
+		if n.Name != nil && !n.Naked {
+			s.define(n.Name.Value)
+		}
+		return n.Value == nil
+	case *syntax.DeclClause:
+		for _, a := range n.Args {
+			if a.Naked && a.Name != nil && n.Variant.Value != "export" {
+				s.define(a.Name.Value)
+			}
+		}
+	case *syntax.WordIter:
+		s.define(n.Name.Value)
+	case *syntax.CallExpr:
+		s.call(n)
+		return false
+	case *syntax.ArithmExp:
+		s.operands(n.X)
+	case *syntax.ArithmCmd:
+		s.operands(n.X)
+	case *syntax.ParenArithm:
+		s.operands(n.X)
+	case *syntax.UnaryArithm:
+		s.operands(n.X)
+	case *syntax.BinaryArithm:
+		if w, ok := n.X.(*syntax.Word); ok && n.Op == syntax.Assgn {
+			s.define(w.Lit())
+		}
+		s.operands(n.X, n.Y)
+	}
+	return true
+}
+
+// operands reads the names in arithmetic, which need no dollar sign.
+func (s *scope) operands(list ...syntax.ArithmExpr) {
+	for _, x := range list {
+		if w, ok := x.(*syntax.Word); ok {
+			s.read(w.Lit())
+		}
+	}
+}
+
+// parameter reports whether the shell always expands the words inside an expansion.
+func (s *scope) parameter(p *syntax.ParamExp) bool {
+	switch {
+	case p.Param == nil, p.Names != 0:
+	case p.Exp != nil && strings.ContainsAny(p.Exp.Op.String(), "-=+?"): // the script expects that the variable can be missing
+		s.define(p.Param.Value)
+		return false
+	default:
+		s.read(p.Param.Value)
+	}
+	return true
+}
+
+func (s *scope) call(call *syntax.CallExpr) {
+	for _, w := range call.Args {
+		syntax.Walk(w, s.visit)
+	}
+	for _, a := range call.Assigns {
+		syntax.Walk(a, s.visit)
+	}
+	args := arguments(call.Args)
+	s.innerScripts(args)
+	switch name := builtinOf(call); {
+	case name == ".", name == "source", name == "eval", name == "module":
+		s.isOpen = true
+	case slices.Contains([]string{"read", "mapfile", "readarray", "getopts", "unset"}, name), name == "printf" && slices.Contains(args, "-v"):
+		s.define("REPLY")
+		for _, arg := range args[1:] {
+			s.define(arg)
+		}
+	default:
+		s.enter(name)
+	}
+}

@@ -1,0 +1,36 @@
+package check
+
+import (
+	"context"
+	"encoding/json"
+	"sync/atomic"
+
+	"farm/internal/command/argv"
+	"farm/internal/command/shell"
+)
+
+// lineMaker returns the arguments for the input at a position.
+type lineMaker func(input json.RawMessage, position uint64) ([]string, error)
+
+// setTemplate lets Submission make command lines, and refuse those that would not do what the user has
+// meant. An existing job that has such a line keeps it, because any other would be a conflict.
+func (m *Plan) setTemplate(ctx context.Context, t *argv.Template) {
+	check := shell.Line{Command: m.Command, Shell: m.Shell, Bash: m.Bash, Env: m.Env}.Checker(t)
+	var isStored atomic.Bool
+	m.Template = t
+	m.commandLine = func(input json.RawMessage, position uint64) ([]string, error) {
+		args, err := t.Expand(input, int64(position)+1)
+		if err != nil || isStored.Load() {
+			return args, err
+		}
+		refusal := check(input)
+		if refusal == nil {
+			return args, nil
+		}
+		if job, err := m.farm.Job(ctx, m.ID); err != nil || job.Total <= position {
+			return nil, refusal
+		}
+		isStored.Store(true)
+		return args, nil
+	}
+}
