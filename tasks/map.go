@@ -30,7 +30,8 @@ const (
 type Map struct {
 	// ID of the job; empty: NewID. A map with the ID and inputs of an earlier one continues it:
 	// results that exist are not computed again, and a cancelled job is resumed. Other inputs are
-	// ErrConflict; see MapRun.Check.
+	// ErrConflict; see MapRun.Check. With Here, a map without an ID continues a job that still runs with the same
+	// command, variables, arguments and inputs.
 	ID string
 	// Source is a program, and Call the name of its function to call for each input. If the
 	// function has several parameters, each input is a JSON array of arguments. A new job is refused
@@ -80,6 +81,10 @@ type Map struct {
 	// that had the same work. Each input then has a task of its own. See docs/jobs.md for
 	// what farm compares, and Job.Reused and MapRun.Doubts.
 	Reuse bool
+	// IgnoreChanges has patterns of files and folders, such as "notes.md" or "**/*.log". With Here, a map ends with ErrConflict
+	// before anything runs if it would reuse or keep a result, and a file in the folder has changed since the run. The changes
+	// of these files are accepted instead.
+	IgnoreChanges []string
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.
 	FoldNamespace string
@@ -162,13 +167,14 @@ func InputIsPath(input json.RawMessage) ([]string, error) {
 
 // MapRun is a map in execution. Use one of Results, ResultsWith and Submit, once.
 type MapRun struct {
-	ID string // ID of the job
+	ID string // ID of the job; see Map.ID for a map that gets that of a running job when it starts
 
 	c        *Client
 	spec     Map
 	inputs   iter.Seq2[json.RawMessage, error]
 	progress send.Progress
 	findings describe.Findings
+	mayJoin  bool // see joinRunning
 }
 
 // Map prepares a map over inputs. Range over Results to execute it:
@@ -186,11 +192,12 @@ type MapRun struct {
 // on its own goroutine, and stops after Results has ended. If reading an input can block for long,
 // it should end with the context.
 func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun {
+	mayJoin := spec.Here && spec.ID == ""
 	if spec.ID == "" {
 		spec.ID = NewID()
 	}
 	spec.KeepFiles = spec.KeepFiles || spec.KeepFailedFiles
-	return &MapRun{ID: spec.ID, c: c, spec: spec, inputs: inputs}
+	return &MapRun{ID: spec.ID, c: c, spec: spec, inputs: inputs, mayJoin: mayJoin}
 }
 
 // Progress returns the number of submitted inputs, and how many of them are done. After Submit,
@@ -198,7 +205,7 @@ func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun
 func (r *MapRun) Progress() (submitted, done int64) { return r.progress.Counts() }
 
 // Doubts returns a sentence for each of the first few reasons why a result can be out of date that the map has reused, or has
-// found in the job that it continues. An example is a changed file that the command line does not name, or a continued job
+// found in the job that it continues. An example is a program that farm cannot follow, or a continued job
 // that keeps another Strict, FoldAnyOrder or Engine. It also returns the warnings about the inputs.
 // Call Doubts after the map has ended.
 func (r *MapRun) Doubts() []string {
@@ -256,7 +263,11 @@ func (r *MapRun) waitForOwn(ctx context.Context, task string) (*Info, error) {
 // dies, the job continues with the submitted inputs. In all cases a Map with the same ID and inputs continues it.
 func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		if err := job.Run(ctx, r.c.farm, r.describe(), &r.progress, valuesTo(yield)); err != nil {
+		err := r.joinRunning(ctx)
+		if err == nil {
+			err = job.Run(ctx, r.c.farm, r.describe(), &r.progress, valuesTo(yield))
+		}
+		if err != nil {
 			yield(nil, r.explain(err))
 		}
 	}
@@ -266,6 +277,10 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 // write the created files into a folder. An error concerns the whole map, and is the last element.
 func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {
+		if err := r.joinRunning(ctx); err != nil {
+			yield(InputResult{}, r.explain(err))
+			return
+		}
 		m := r.describe()
 		m.KeepInputs, m.OutDir = true, o.OutDir
 		if err := job.Run(ctx, r.c.farm, m, &r.progress, r.c.outputTo(o, yield)); err != nil {
@@ -278,6 +293,9 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 // creates no tasks. Results finds a different input only after it has yielded the results of
 // earlier ones, so call Check first if the inputs can be read twice, as with Values.
 func (r *MapRun) Check(ctx context.Context) error {
+	if r.mayJoin { // it compares the inputs too
+		return r.explain(r.joinRunning(ctx))
+	}
 	return r.explain(job.Compare(ctx, r.c.farm, r.describe()))
 }
 
@@ -296,6 +314,9 @@ func (r *MapRun) Preview(ctx context.Context) ([]string, error) {
 // Submit does not see results, so Chunk 0 begins with small batches and lets them grow. While the
 // queue is full, Submit waits.
 func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
+	if err := r.joinRunning(ctx); err != nil {
+		return nil, r.explain(err)
+	}
 	m := r.describe()
 	m.Detached = true
 	sealed, err := job.HandOver(ctx, r.c.farm, m, &r.progress)

@@ -20,7 +20,7 @@ func (r *MapRun) describe() *describe.Map {
 		ID: r.ID, Inputs: r.inputs, Findings: &r.findings, Kind: s.kind(), Spec: s.jobSpec(), Task: r.submission, BeginFold: r.beginFold,
 		Program: s.Program.cargo(), Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Args: s.Args, Here: s.Here, Reuse: s.Reuse,
 		Shared: s.Shared, Files: s.Files, Grants: s.Grants, InputFiles: s.InputFiles, InputDir: s.InputDir,
-		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate,
+		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate, IgnoreChanges: s.IgnoreChanges,
 	}
 	// The tasks of a map are private, and Engine applies to its fold only in an empty namespace. So
 	// Engine can state the default, which the check of the code then uses too.

@@ -102,6 +102,7 @@ func TestRun(t *testing.T) {
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits, "ReuseWithEditedTable": f.testReuseWithEditedTable,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere, "ReuseOfReplicates": f.testReuseOfReplicates,
 		"ReuseWithChangedCommonFile": f.testReuseWithChangedCommonFile, "ReuseWithAppending": f.testReuseWithAppending, "KeptOptions": f.testKeptOptions,
+		"ReuseAfterEditedModule": f.testReuseAfterEditedModule, "RepeatedCommandContinuesItsJob": f.testRepeatedCommandContinuesItsJob,
 		"ReuseIsNeverStale": f.testReuseIsNeverStale, "ReuseInPipeline": f.testReuseInPipeline, "AdviceForWaitingJobs": f.testAdviceForWaitingJobs,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })

@@ -65,11 +65,10 @@ type history struct {
 	lastOption int
 	changed    bool // a file has changed since the last job has begun
 	steps      []string
-	hidden     string // a file that has changed, and that the line does not name
 }
 
-// After each successful job of a generated history, the output and the folder equal those of a shell loop, or the job names
-// the changed file. A preview agrees with its job, and an unchanged pipeline says only that it has computed nothing.
+// After each successful job of a generated history, the output and the folder equal those of a shell loop, or the job stops
+// and names the changed file. A preview agrees with its job, and an unchanged pipeline says only that it has computed nothing.
 func TestHistories(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
@@ -127,11 +126,14 @@ func (h *history) play() {
 	h.wantSilence(h.run())
 	h.wantSilence(h.runLaterSteps()...)
 	h.changeHiddenFile()
-	h.run()
-	h.edit("add an input", "echo d >in/d.txt")
-	h.run()
-	h.run()
-	h.wantSilence(h.farm(slices.Insert(h.newJob(true), 1, "--ignore-changes", filepath.Dir(h.hidden))...))
+	for _, input := range []string{"true", "echo d >in/d.txt"} {
+		h.edit(input, input)
+		if r := h.farm(h.newJob(true)...); r.code != exitRefused || r.out != "" || !strings.Contains(r.err, hiddenFile) {
+			h.fail("the job does not stop: %+v", r)
+		}
+	}
+	h.compare(h.farm(h.newJob(false)...))
+	h.wantSilence(h.run())
 }
 
 func (h *history) wantSilence(results ...commandResult) {
@@ -162,14 +164,13 @@ func (h *history) previewAndRun() {
 	}
 }
 
+// hiddenFile is an input that no line names.
+const hiddenFile = "lib/table"
+
 func (h *history) changeHiddenFile() {
-	h.hidden = "lib/table"
-	if strings.HasSuffix(h.line, " -") {
-		h.hidden = "in/a.txt.side"
-	}
 	scripts := []string{"echo more >>$1", "rm $1", "echo new >new; touch -r $1 new; mv new $1"}
 	script := scripts[h.random.IntN(len(scripts))]
-	h.edit(script+" for "+h.hidden, script, h.hidden)
+	h.edit(script+" for "+hiddenFile, script, hiddenFile)
 }
 
 func (h *history) fail(format string, args ...any) {
@@ -336,9 +337,6 @@ func (h *history) kill() {
 // compare runs the last job as a loop.
 func (h *history) compare(r commandResult) {
 	h.t.Helper()
-	if h.hidden != "" && r.code == 0 && strings.Contains(r.err, h.hidden) {
-		return
-	}
 	body := strings.NewReplacer("OPT", fmt.Sprint(h.lastOption), "{}", "$f", "{/}", "${f##*/}").Replace(h.line)
 	if want := h.shell("loop", "for f in in/*.txt; do ("+body+"); done"); r.code != 0 || r.out != want {
 		h.fail("%+v; want %q", r, want)

@@ -173,6 +173,8 @@ func (f commandFarm) testReuse(t *testing.T) {
 
 // Each replicate has a run of its own, although all have the same command line.
 func (f commandFarm) testReuseOfReplicates(t *testing.T) {
+	f.dir = filepath.Join(f.dir, "replicates") // the files of other tests would count as changes
+	writeTree(t, f.dir, map[string]string{".keep": ""})
 	run := func(flags string) commandResult {
 		return f.run(t, "", "run --reuse -j 1 "+flags+" --shell --", ": {size}; echo $FARM_TASK")
 	}
@@ -320,7 +322,7 @@ func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
 	const script = "until test -e stale/$V; do sleep 0.05; done; printf $V >{}.last"
 	f.run(t, "", run+"--id orphan --detach --env V=old --shell --", script).has(t, 0)
 	write("new", "")
-	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0, "job orphan still runs in this folder")
+	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0)
 	write("old", "")
 	f.run(t, "", "job wait orphan").has(t, 0)
 	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0)

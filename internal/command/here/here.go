@@ -3,7 +3,7 @@
 // An equal path proves nothing, because each machine has its own /tmp, and people copy their folders. So the client creates
 // a new file for each job, its mark:
 //
-//	FOLDER/.farm-here/.gitignore   keeps git quiet
+//	FOLDER/.farm-here/.gitignore   keeps git quiet, and has the locks of the command lines (line.go)
 //	FOLDER/.farm-here/NAME         the mark, with a random name
 //
 // A worker sees the same folder if it finds that mark, and if folder and mark have the client's inode numbers and times of

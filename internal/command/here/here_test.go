@@ -136,6 +136,32 @@ func TestClaim(t *testing.T) {
 	claim(ErrPosition, Attempt{Input: 1 << 60})
 }
 
+func TestClaimLine(t *testing.T) {
+	dir := t.TempDir()
+	first, second := create(t, dir), create(t, dir)
+	claim := func(want error, h *api.Here, w *api.Work) *os.File {
+		t.Helper()
+		f, err := ClaimLine(h, w)
+		if !errors.Is(err, want) {
+			t.Fatalf("%v: got %v, want %v", w, err, want)
+		}
+		t.Cleanup(func() { _ = f.Close() })
+		return f
+	}
+	line := []string{"fit", "a"}
+	running, replicate := claim(nil, first, &api.Work{Argv: line}), claim(nil, first, &api.Work{Argv: line})
+	claim(nil, second, &api.Work{Argv: []string{"fit", "b"}})
+	claim(nil, second, &api.Work{Argv: line, Env: []string{"K=1"}})
+	claim(nil, second, &api.Work{Argv: line, Args: map[string]string{"k": "1"}})
+	claim(nil, create(t, t.TempDir()), &api.Work{Argv: line})
+	for _, f := range []*os.File{running, replicate} {
+		claim(ErrOtherJob, second, &api.Work{Argv: line})
+		must(t, f.Close())
+	}
+	claim(nil, second, &api.Work{Argv: line})
+	claim(ErrOtherJob, first, &api.Work{Argv: line})
+}
+
 func TestClassifyDevice(t *testing.T) {
 	for mount, want := range map[string]storage{
 		"ext4 /dev/sda1 rw":                             localDisk,

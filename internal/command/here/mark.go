@@ -134,6 +134,7 @@ func keepFromGit(marks string) {
 	path := filepath.Join(marks, ignoreName)
 	if _, err := os.Lstat(path); err != nil {
 		_ = os.WriteFile(path, []byte("*\n"), 0o644) // jobs work without it
+		_ = os.Chmod(path, 0o644)                    // workers of other users need it for their locks; some file systems have no modes
 	}
 }
 

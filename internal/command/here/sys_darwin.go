@@ -6,8 +6,8 @@ import (
 	"farm/api"
 )
 
-// setLock is F_OFD_SETLK.
-const setLock = 90
+// These are F_OFD_SETLK and F_OFD_GETLK.
+const setLock, getLock = 90, 92
 
 // identify describes the file to which a path leads.
 func identify(path string) (*api.FileID, error) { return identifyByInode(path) }

@@ -14,7 +14,7 @@ import (
 	"farm/api"
 )
 
-const setLock = unix.F_OFD_SETLK
+const setLock, getLock = unix.F_OFD_SETLK, unix.F_OFD_GETLK
 
 // identify describes the file to which a path leads.
 func identify(path string) (*api.FileID, error) {

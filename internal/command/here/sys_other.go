@@ -20,3 +20,5 @@ func umask() *uint32 { return nil }
 func storageOf(string) storage { return unsharedLocks }
 
 func tryLock(*os.File, int64, int64) (bool, error) { return false, errSystem }
+
+func shareAlone(*os.File, int64, int64, int64) (bool, error) { return false, errSystem }

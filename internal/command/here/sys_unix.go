@@ -41,3 +41,17 @@ func tryLock(f *os.File, offset, length int64) (bool, error) {
 	return false, fmt.Errorf("--here needs locks, which the file system of %s lacks (%w): "+
 		"mount Lustre with the option flock and NFS with its lock service, or let the files travel without --here", f.Name(), err)
 }
+
+// shareAlone takes a shared lock of one byte, and reports whether no other byte from first to before end has a lock.
+func shareAlone(f *os.File, own, first, end int64) (bool, error) {
+	if err := unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_RDLCK, Start: own, Len: 1}); err != nil {
+		return false, err
+	}
+	for _, test := range []unix.Flock_t{{Start: first, Len: own - first}, {Start: own + 1, Len: end - own - 1}} {
+		test.Type = unix.F_WRLCK
+		if err := unix.FcntlFlock(f.Fd(), getLock, &test); err != nil || test.Type != unix.F_UNLCK {
+			return false, err
+		}
+	}
+	return true, nil
+}

@@ -3,126 +3,167 @@ package named
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"slices"
-	"strings"
+
+	"farm/api"
 )
 
-// maxShown is the number of changed files that a doubt names.
-const maxShown = 3
+// A command can read any file that was there when it ran. So a new content in such a file, or its removal, is a change that may
+// have made the result stale, whoever has caused it. Only these files are exceptions:
+//
+//   - Files that the command line names. Their change makes an input run again.
+//   - The command's own products, and the logs of farm.
+//   - The scripts of other commands.
+//   - In a pipeline, the inputs of the earlier stages and the products of the later ones. A stage is later if it names a product.
+//
+// A new file is no change, unless the line names its folder, and that folder is too large to follow.
+//
+// A job that starts has checked its results, and the user has accepted the changes so far. A later job therefore compares the
+// contents with those at the start of the last job that has the result. An accepted change needs no record of its own.
 
-// Doubts returns sentences about the files that have changed since some jobs, and that the present job does not follow.
-// origins is as for Leave.
-func (v *Visit) Doubts(origins map[string]int64) (doubts []string) {
-	if paths := v.changedSince(origins); len(paths) > 0 {
-		doubts = append(doubts, fmt.Sprintf("warning: changed since the earlier runs, but not on the command line: %s; "+
-			"if the command uses such a file, declare it with --file or --attach, or run a new job without --reuse; "+
-			"otherwise name it with --ignore-changes", listPaths(paths)))
+// Changes returns the paths of the files that may have made the results of a job stale, the latest change first. The job
+// with the ID origin has computed these results; it can be the same job.
+func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
+	if v == nil {
+		return nil
 	}
-	if !v.complete {
-		doubts = append(doubts, fmt.Sprintf("warning: the look for changed files in this folder could not finish within %v and %d files; "+
-			"declare the files that the command line does not name with --file or --attach", v.limit, maxSurveyed))
+	holder, first := v.ledger.visit(job.Id), v.ledger.visit(origin)
+	if holder.Created != job.Created { // an earlier job has had that ID
+		holder = visitRecord{}
 	}
-	return doubts
-}
-
-func listPaths(paths []string) string {
-	var shown []string
-	for _, name := range paths[:min(len(paths), maxShown)] {
-		shown = append(shown, fmt.Sprintf("%.200q", name))
+	if origin == job.Id {
+		first = holder
 	}
-	if more := len(paths) - maxShown; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), more)
-	}
-	return strings.Join(shown, ", ")
-}
-
-// changedSince returns the paths for Doubts. The files that the earlier runs have found come before new ones, and then the
-// latest change is the first.
-func (v *Visit) changedSince(origins map[string]int64) []string {
-	l, since := v.ledger, v.record.Start
-	for job, end := range origins {
-		since = min(since, cmp.Or(l.visit(job).Start, end, since))
-	}
-	j := judge{Visit: v, step: l.Steps[v.record.Command], origins: origins, upstream: v.upstream(), overlaps: v.overlaps()}
-	var old, added []string
-	for name, e := range l.Files {
-		switch {
-		case e.Changed <= since, v.printed[name], v.messages[name], v.follows(name), v.ignores(name), !j.matters(e):
-		case e.Seen <= since:
-			old = append(old, name)
-		default:
-			added = append(added, name)
+	j := judge{Visit: v, checked: cmp.Or(holder.Checked, first.Start, job.Created), ended: holder.End}
+	j.began = cmp.Or(first.Resumed, first.Start, j.checked)
+	for name, e := range v.ledger.Files {
+		if e.Changed > j.checked && j.isChange(name, e) {
+			paths = append(paths, name)
 		}
 	}
-	latestFirst := func(a, b string) int {
-		return cmp.Or(cmp.Compare(l.Files[b].Changed, l.Files[a].Changed), cmp.Compare(a, b))
-	}
-	slices.SortFunc(old, latestFirst)
-	slices.SortFunc(added, latestFirst)
-	return append(old, added...)
+	slices.SortFunc(paths, func(a, b string) int {
+		return cmp.Or(cmp.Compare(v.ledger.Files[b].Changed, v.ledger.Files[a].Changed), cmp.Compare(a, b))
+	})
+	return paths
 }
 
-// judge tells the changes that can make a result stale from the ordinary work of a pipeline.
+// judge applies the rule to some results.
 type judge struct {
 	*Visit
-	step
-	origins  map[string]int64
-	upstream map[commandID]bool
-	overlaps map[string]overlap
+	began   int64 // start of the job that has computed them
+	checked int64 // the last time at which they were up to date
+	ended   int64 // no input has run after this time
 }
 
-// matters reports whether the user should hear of the last change of a file, which is newer than a reused result. The answer does
-// not depend on earlier warnings, because the result stays stale.
-func (j judge) matters(e *entry) bool {
-	isOwn := slices.Contains(e.Owners, j.record.Command)
+func (j *judge) isChange(name string, e *entry) bool {
+	own := j.record.Command
+	isInView := j.here || j.modules.match(name)
+	isOwnOutput := j.printed[name] || (e.Printed != 0 && slices.Contains(e.Owners, own))
+	mayBeInput := e.existedAt(j.began) || (e.Stamp != 0 && patterns(j.ledger.Steps[own].Wide).match(name))
 	switch {
-	case e.Command == j.record.Command:
-		_, isOrigin := j.origins[e.Job]
-		byOtherInputs := !isOrigin && e.Job != j.record.Job && e.Born < e.Changed
-		return isOwn && (e.Handmade || byOtherInputs) // the user may have edited it during the job
-	case isOwn: // a log or a scratch file that several steps share is no lost output
-		o := j.overlaps[e.Job]
-		isRival := o.others == 0 && (!e.Grown || j.ledger.visit(e.Job).Open)
-		return e.Job == "" || isRival || len(o.paths) > 1
-	case e.Stamp == 0 && (e.Seen > j.Computed || e.Printed != 0): // it has come and gone
+	case !isInView, !mayBeInput, isOwnOutput, e.Log, j.ignored.match(name), e.isUnchanged(j.checked, j.ended):
 		return false
-	case slices.ContainsFunc(e.Followers, func(c commandID) bool { return j.passesOn(c, e) }):
+	case j.inUse.has(name):
+		return e.Handmade || e.Command != own || j.declaredInUse.has(name)
+	case j.followed.has(name), slices.Contains(e.Readers, own), j.isOwnProduct(e), e.Script && !j.modules.match(name):
 		return false
-	case e.Job != "" && e.Born > j.Rank: // only the output of a later step cannot be an input
-		rank := j.ledger.Steps[e.Command].Rank
-		byEarlierStep := rank != 0 && rank < j.Rank
-		return e.Handmade || byEarlierStep
 	}
-	return true
+	if j.laterStages == nil {
+		j.earlierStages, j.laterStages = j.ledger.stages(own)
+	}
+	return !j.isInputOfEarlierStage(e) && !j.isProductOfLaterStage(e)
 }
 
-// passesOn reports whether a command that names a file has carried its change to the files that the job follows.
-func (j judge) passesOn(c commandID, e *entry) bool {
-	s := j.ledger.Steps[c]
-	hasRunSince := e.Command == c || max(s.Computed, s.Told) >= e.Changed
-	return c == j.record.Command || (j.upstream[c] && hasRunSince)
+// isOwnProduct reports whether the command has written the last change of a file that its programs have created. It also accepts
+// the removal of such a file, and the growth of a log to which several commands append.
+func (v *Visit) isOwnProduct(e *entry) bool {
+	if e.Handmade || !slices.Contains(e.Owners, v.record.Command) {
+		return false
+	}
+	isSharedLog := e.Grown && e.Command != 0
+	hasMadeIt := e.Maker == v.record.Programs || e.Maker == 0
+	return isSharedLog || (hasMadeIt && (e.Command == v.record.Command || e.Stamp == 0))
 }
 
-// upstream returns the command of the job, and the commands whose outputs it names, also indirectly.
-func (v *Visit) upstream() map[commandID]bool {
-	links := map[[2]commandID]bool{}
-	for _, e := range v.ledger.Files {
-		for _, follower := range e.Followers {
-			if e.Job != "" {
-				links[[2]commandID{e.Command, follower}] = true
+// isInputOfEarlierStage reports whether an earlier stage has carried a change to its products, which the command names.
+func (j *judge) isInputOfEarlierStage(e *entry) bool {
+	return slices.ContainsFunc(e.Readers, func(c commandID) bool { return j.earlierStages[c] && j.ledger.Steps[c].Ended >= e.Changed })
+}
+
+func (j *judge) isProductOfLaterStage(e *entry) bool {
+	isEdited := e.Command == 0 && e.Stamp != 0
+	return !e.Handmade && !isEdited && !slices.ContainsFunc(e.Owners, func(c commandID) bool { return !j.laterStages[c] })
+}
+
+// stages returns the commands whose products a command names, and the commands that name its products, also indirectly.
+func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
+	forward, backward := map[[2]commandID]bool{}, map[[2]commandID]bool{}
+	for _, e := range l.Files {
+		for _, writer := range e.Owners {
+			for _, follower := range e.Followers {
+				if !e.Log && !slices.Contains(e.Owners, follower) {
+					forward[[2]commandID{writer, follower}], backward[[2]commandID{follower, writer}] = true, true
+				}
 			}
 		}
 	}
-	found := map[commandID]bool{v.record.Command: true}
+	return reachable(own, backward), reachable(own, forward)
+}
+
+// reachable returns the commands to which some links lead from a start, without the start.
+func reachable(start commandID, links map[[2]commandID]bool) map[commandID]bool {
+	found := map[commandID]bool{start: true}
 	for before := 0; before < len(found); {
 		before = len(found)
 		for link := range links {
-			if writer, follower := link[0], link[1]; found[follower] {
-				found[writer] = true
+			if from, to := link[0], link[1]; found[from] {
+				found[to] = true
 			}
 		}
 	}
+	delete(found, start)
 	return found
+}
+
+// RecordUse tells Changes of a task of the job that the client continues. That job cannot run an input again, so the files that
+// all its inputs name count too, and so do those of a running input. Finder.Changed compares the files of finished inputs.
+func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
+	for _, file := range t.Named {
+		if file.Appended || (!isRunning && !file.Common) {
+			continue
+		}
+		v.inUse.add(v.key(file.Path), file.Scope == api.NamedFile_TREE)
+		if file.Declared {
+			v.declaredInUse.add(v.key(file.Path), true)
+		}
+	}
+}
+
+// accepts reports whether the user accepts the change of a named file for a job that continues, or has done so earlier.
+func (v *Visit) accepts(job, path string) bool {
+	if v == nil {
+		return false
+	}
+	name, earlier := v.key(path), v.ledger.visit(job)
+	e := v.ledger.Files[name]
+	return v.ignored.match(name) || (patterns(earlier.Accepted).match(name) && e != nil && e.Changed <= earlier.Checked)
+}
+
+// isUnnamedOutput reports whether the command has written a file without naming it.
+func (v *Visit) isUnnamedOutput(e *entry) bool {
+	return e.Printed == 0 && slices.Contains(e.Owners, v.record.Command) && !slices.Contains(e.Followers, v.record.Command)
+}
+
+// lostOutput returns an unnamed output that the user has edited or removed after a time, or "".
+func (v *Visit) lostOutput(since int64) (first string) {
+	for name, e := range v.ledger.Files {
+		isLost := e.Command == 0 && e.Changed > since && !e.Handmade && v.isUnnamedOutput(e)
+		if isLost && !e.isUnchanged(since, 0) && !v.ignored.match(name) {
+			first = min(name, cmp.Or(first, name))
+		}
+	}
+	return first
 }
 
 // overlap counts the files that a job with another command has written last.
@@ -139,7 +180,7 @@ func (v *Visit) overlaps() map[string]overlap {
 			continue
 		}
 		o := found[e.Job]
-		if slices.Contains(e.Owners, v.record.Command) {
+		if v.isUnnamedOutput(e) {
 			o.paths = append(o.paths, name)
 		} else {
 			o.others++
@@ -168,30 +209,21 @@ func (v *Visit) Replaced() string {
 	return ""
 }
 
-// holdsOnlyOutputs reports whether jobs have created all the data in a folder below the current one.
-func (v *Visit) holdsOnlyOutputs(folder string) bool {
-	return v.covers(folder) && !v.anyBelow(folder, func(e *entry) bool { return e.Handmade && e.Size > 0 })
+// covers reports whether the look through the folder includes a path.
+func (v *Visit) covers(name string) bool {
+	return v != nil && v.here && filepath.IsLocal(v.key(name+"/."))
 }
 
-// isTouched reports whether the user has changed or removed an output in a folder.
-func (v *Visit) isTouched(folder string) bool {
-	return v.covers(folder) && v.anyBelow(folder, func(e *entry) bool {
-		return e.Born != 0 && e.Job == "" && e.Changed > v.ledger.visit(v.record.Job).Start
-	})
-}
-
-// anyBelow reports whether a file in a folder passes a test.
-func (v *Visit) anyBelow(folder string, test func(*entry) bool) bool {
-	prefix := v.key(folder) + "/"
+// isTouched reports whether the user has changed or removed an output in a folder since the start of a job.
+func (v *Visit) isTouched(folder, job string) bool {
+	if !v.covers(folder) {
+		return false
+	}
+	below, start := pathSet{v.key(folder): true}, v.ledger.visit(job).Start
 	for name, e := range v.ledger.Files {
-		if strings.HasPrefix(name, prefix) && test(e) {
+		if len(e.Owners) > 0 && e.Command == 0 && e.Changed > start && below.has(name) {
 			return true
 		}
 	}
 	return false
-}
-
-// covers reports whether the look through the folder includes a path.
-func (v *Visit) covers(name string) bool {
-	return v != nil && !strings.HasPrefix(v.key(name+"/."), "/")
 }

@@ -36,7 +36,8 @@ func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
 	}
 	for _, job := range v.ledger.Visits {
 		hasAppended := c.appended && job.Start >= e.Reset
-		if job.Command == v.record.Command && job.Job != f.job.ID && (hasAppended || job.Job == e.Job) {
+		isOtherRun := job.Job != f.job.ID && !job.isIdle()
+		if job.Command == v.record.Command && isOtherRun && (hasAppended || job.Job == e.Job) {
 			jobs = append(jobs, job.Job)
 		}
 	}

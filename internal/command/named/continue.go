@@ -32,26 +32,33 @@ func (f *Finder) RecordUses(t *api.Task) {
 	}
 }
 
-// Changed returns the path of a file that has changed since a task of the job has succeeded, or "". alone means that the job has no
+// Changed returns the paths of the files that have changed since a task of the job has succeeded. alone means that the job has no
 // other task. The only error is the cause of ctx.
-func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (string, error) {
+func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []string, err error) {
 	f.restoreValues(t.Named)
 	left := t.GetLeft()
 	lacksNames := len(t.Named) == 0 && len(f.common) > 0
 	if lacksNames || len(left.GetStates()) != len(t.Named) || len(left.GetWritten()) != len(t.Named) {
 		f.doubt("cannot tell whether the files of job %s have changed, because an earlier release has run some inputs", t.Job)
-		return "", nil
+		return nil, nil
 	}
 	if t.Superseded {
 		f.doubt("has run inputs of job %s again in a later job, which may have replaced outputs that the command line does not name", t.Job)
 	}
 	for i, file := range t.Named {
-		if changed, err := f.contentChanged(ctx, file); changed || err != nil {
-			return file.Path, err
+		if f.job.Visit.accepts(t.Job, file.Path) {
+			continue
+		}
+		switch changed, err := f.contentChanged(ctx, file); {
+		case err != nil:
+			return nil, err
+		case changed:
+			paths = append(paths, file.Path)
+			continue
 		}
 		state, err := view{}.state(ctx, file.Path, file.Scope, limitOf(file))
 		if err != nil && !errors.Is(err, errTooLarge) {
-			return "", err
+			return nil, err
 		}
 		written, same := left.Written[i], state == left.States[i]
 		if left.Unsteady == file.Path && !file.Appended {
@@ -64,16 +71,16 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (string, 
 		case isOutput:
 			f.doubtOutput(file.Path, t.Job)
 		case alone:
-			return file.Path, nil
+			paths = append(paths, file.Path)
 		case written && !file.Declared && (file.Scope == api.NamedFile_PATTERN || isFolder(file.Path)):
 			f.doubtOutput(file.Path, t.Job)
 		case f.uses[file.Path] == use{shared: true, written: true}:
 			f.doubt("takes the change of %.200q for an output of job %s, in which several inputs name it", file.Path, t.Job)
 		default:
-			return file.Path, nil
+			paths = append(paths, file.Path)
 		}
 	}
-	return "", nil
+	return paths, nil
 }
 
 // contentChanged reports whether somebody else than the job has changed the content of a common name. A job in private folders
@@ -94,7 +101,7 @@ func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool,
 	}
 	last := f.journal.last.Folders[file.Path]
 	switch {
-	case !f.journal.changedByOthers(file.Path) && !f.job.Visit.isTouched(file.Path):
+	case !f.journal.changedByOthers(file.Path) && !f.job.Visit.isTouched(file.Path, f.job.ID):
 		f.doubtWriter(file.Path, f.job.ID)
 	case last.End != 0 && last.Content == last.End: // the job has not written there
 		return true, nil

@@ -15,5 +15,5 @@
 //
 // A command also uses files that its line does not name. So a Visit looks through the folder before a job, and again if the
 // job has run something. A ledger in the user's cache keeps the changes, each with the job during which it has happened.
-// A job that reuses results names the changes that are neither followed nor the outputs of its own or later steps.
+// A job that would reuse or keep a result stops if such a file has changed since. changes.go has the rule.
 package named

@@ -34,6 +34,10 @@ type Job struct {
 	Reuse  bool     // the job asks for earlier results
 	Shared []string // with Here: paths of the files that the user has declared for all inputs
 	Visit  *Visit   // can be nil
+
+	// Only Arrive needs these fields.
+	Ignored []string   // patterns of the files whose changes the user accepts
+	Earlier []*api.Job // the jobs whose results it can reuse, and the job itself if it continues
 }
 
 // Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and SharedData are safe for concurrent use.
@@ -65,6 +69,7 @@ type commonName struct {
 	content   uint64 // as in api.NamedFile
 	isEmpty   bool   // it is a pattern without matches, which the commands may create
 	isTooWide bool   // the content lacks its files
+	isEarlier bool   // the content is that before an earlier job, during which the folder has changed
 }
 
 // NewFinder returns the Finder for a job.
@@ -105,14 +110,13 @@ func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err 
 		c.content, err = matched.state(ctx, path, c.scope, maxCommonEntries)
 		c.isEmpty = len(matched.files) == 0
 		if err == nil {
-			f.job.Visit.followFiles(path, matched.files)
+			f.job.Visit.Follow(slices.Collect(maps.Keys(matched.files))...)
 		}
 	case containsCurrentFolder(path):
 		c.isTooWide = true
 	default:
-		var explained bool
-		c.content, explained, err = f.journal.begin(ctx, path)
-		if explained {
+		c.content, c.isEarlier, err = f.journal.begin(ctx, path)
+		if c.isEarlier {
 			f.doubtWriter(path, f.journal.earlierJob())
 		}
 	}
@@ -178,6 +182,7 @@ func (f *Finder) programsOf(w shell.Word, searchPaths []string) (files []string)
 func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, declared []string) error {
 	words := shell.ReadWords(line, f.variables)
 	f.doubtWords(words)
+	f.job.Visit.followScripts(words)
 	list := f.list(words, declared)
 	f.addOwnFolders(list, words, s.Work.Input)
 	files := list.files
@@ -245,7 +250,7 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 	switch {
 	case file.Common && c.scope == file.Scope && !c.isEmpty:
 		file.Scope, file.Content = api.NamedFile_ENTRY, c.content
-		isWhole = isWhole && !c.isTooWide
+		isWhole = isWhole && !c.isTooWide && !c.isEarlier
 	case !file.Declared && file.Scope == api.NamedFile_TREE && containsCurrentFolder(file.Path):
 		file.Scope, isWhole = api.NamedFile_ENTRY, false
 		f.doubtFolder(file.Path)
@@ -258,10 +263,9 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 		file.State, err = view{}.state(ctx, file.Path, file.Scope, 1)
 		return err
 	}
-	if isWhole {
-		f.job.Visit.Follow(file.Path)
-	} else {
-		f.job.Visit.followFiles(file.Path, seen.files)
+	f.job.Visit.follow(file.Path, isWhole, !file.Common)
+	if file.Scope == api.NamedFile_PATTERN {
+		f.job.Visit.FollowInputs(slices.Collect(maps.Keys(seen.files))...)
 	}
 	return err
 }
@@ -320,14 +324,16 @@ func (f *Finder) doubtWords(words shell.Words) {
 
 // doubtFolder records a folder or pattern that is too wide to follow, unless the Visit looks there.
 func (f *Finder) doubtFolder(path string) {
-	if !f.job.Here || !f.job.Visit.covers(path) {
+	if f.job.Visit.covers(path) {
+		f.job.Visit.followWide(path)
+	} else {
 		f.doubt("does not look into %.200q, which has too many files or contains your folder", path)
 	}
 }
 
-// doubtWriter records a named folder that has changed during a job, and can hold inputs.
+// doubtWriter records a named folder that has changed during a job, unless the Visit can tell its inputs from its outputs.
 func (f *Finder) doubtWriter(path, job string) {
-	if !f.job.Visit.holdsOnlyOutputs(path) {
+	if !f.job.Visit.covers(path) {
 		f.doubt("takes the changes in %.200q during job %s for its outputs; declare an input folder with --file", path, job)
 	}
 }

@@ -3,11 +3,12 @@ package named
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/gob"
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
+	"path"
 	"slices"
 
 	"farm/internal/base/sys/filelock"
@@ -26,56 +27,51 @@ const (
 // ledger records when the files of a folder have changed, and during which job. Its times are Unix nanoseconds.
 type ledger struct {
 	Files    map[string]*entry // by path
-	Visits   []visitRecord     // the jobs that have run inputs, the oldest first
+	Listed   map[string]int64  // for each known folder: when a look has last recorded all its entries, or 0
+	Visits   []visitRecord     // the oldest first
 	Steps    map[commandID]step
 	Complete int64 // time of the last look that has reached its end
+
+	written os.FileInfo // of its file after the last write; can be nil
 }
 
-// commandID is a hash of a command line with its placeholders.
+// commandID is a hash of a command line with its placeholders, or of its programs.
 type commandID uint64
 
-// entry describes a file and its last change.
-type entry struct {
-	Stamp, Size int64 // time of the last change of the inode, and size; Stamp is 0 after a removal
-	Seen        int64 // when the file has appeared
-	Born        int64 // when a job has first written it
-	Handmade    bool  // it has appeared while no job ran
-	Printed     int64 // time until which a client can write its results or messages there
-
-	Changed int64
-	Job     string    // empty if no job ran
-	Command commandID // of that job
-	Grown   bool      // the change has made the file longer
-	Reset   int64     // time of the last change that can have removed what jobs have appended
-
-	Owners    []commandID // commands that have written it without naming it
-	Followers []commandID // commands that name it
+func hashCommand(text string) commandID {
+	sum := sha256.Sum256([]byte(text))
+	return commandID(binary.BigEndian.Uint64(sum[:]))
 }
 
 // visitRecord describes a job.
 type visitRecord struct {
-	Job        string
-	Created    int64 // tells jobs with the same ID apart
-	Command    commandID
-	Start, End int64  // time in which it can have written; End is 0 until a client has seen the job again
-	Progress   uint64 // see progressOf
-	Inputs     int
-	Open       bool // it can run inputs after End, without a client
+	Job               string
+	Created           int64 // tells jobs with the same ID apart
+	Command, Programs commandID
+	Start, End        int64    // time in which it can have written; End is 0 until a client has seen the job again
+	Resumed           int64    // last start of a client while it had inputs to run
+	Checked           int64    // last start of a client, which has found its results up to date
+	Accepted          []string // the patterns of the changes that its clients have ignored
+	Progress          uint64   // see progressOf
+	Inputs            int
+	Open              bool // it can run inputs after End, without a client
 }
 
-// step describes all jobs with one command line, as a step of a pipeline.
+// isIdle reports whether the job has reused all its results.
+func (r visitRecord) isIdle() bool { return r.End == r.Start }
+
+// step describes all jobs with one command line.
 type step struct {
-	Rank     int64  // when it, or an earlier form with the same outputs, has first run
-	Computed int64  // end of its last job that has run inputs
-	Told     int64  // end of its last job that has taken over results
-	LastJob  string // its last job, even if that has run nothing
+	LastJob string
+	Ended   int64    // when the client of that job has left
+	Wide    []string // the folders and patterns that it names, and that have too many files to follow
 }
 
 func ledgerCache() usercache.Folder { return usercache.Folder{Name: "folders", Files: 2 * maxLedgers} }
 
 func ledgerKey() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(realPath(".")))) }
 
-// lockLedger lets the clients of the current folder take turns, so that none replaces a newer look with its own.
+// lockLedger lets the clients of the current folder take turns.
 func lockLedger() (unlock func()) {
 	ledgerCache().Prune()
 	f, err := os.OpenFile(ledgerCache().Path(ledgerKey()+".lock"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -88,26 +84,39 @@ func lockLedger() (unlock func()) {
 
 // readLedger returns the ledger of the current folder, or an empty one.
 func readLedger() *ledger {
-	empty := func() *ledger { return &ledger{Files: map[string]*entry{}, Steps: map[commandID]step{}} }
+	empty := func() *ledger {
+		return &ledger{Files: map[string]*entry{}, Listed: map[string]int64{}, Steps: map[commandID]step{}}
+	}
 	l := empty()
 	if gob.NewDecoder(bytes.NewReader(ledgerCache().Read(ledgerKey()))).Decode(l) != nil {
 		return empty()
 	}
+	l.Listed["."] = max(l.Listed["."], l.Complete)
 	return l
 }
 
 func (l *ledger) write() {
 	if len(l.Visits) > maxVisits {
-		l.Visits = l.Visits[len(l.Visits)-maxVisits:]
-		maps.DeleteFunc(l.Steps, func(_ commandID, s step) bool { return max(s.Computed, s.Told) < l.Visits[0].Start })
+		middle := l.Visits[maxVisits/2].Start
+		l.Visits = slices.DeleteFunc(l.Visits, func(job visitRecord) bool { return job.isIdle() && job.Start < middle })
+		l.Visits = l.Visits[max(len(l.Visits)-maxVisits, 0):]
+		maps.DeleteFunc(l.Steps, func(_ commandID, s step) bool { return s.Ended < l.Visits[0].Start })
 	}
-	if len(l.Files) > 2*maxSurveyed {
-		maps.DeleteFunc(l.Files, func(name string, _ *entry) bool { return !exists(name) })
+	if len(l.Files)+len(l.Listed) > 3*maxSurveyed {
+		maps.DeleteFunc(l.Files, func(_ string, e *entry) bool { return e.Stamp == 0 })
+		maps.DeleteFunc(l.Listed, func(name string, _ int64) bool { return !exists(name) })
 	}
 	var data bytes.Buffer
 	if gob.NewEncoder(&data).Encode(l) == nil {
 		ledgerCache().Write(ledgerKey(), data.Bytes())
+		l.written, _ = os.Stat(ledgerCache().Path(ledgerKey())) // the user may have no cache
 	}
+}
+
+// isLatest reports whether no other client has replaced the ledger since its last write.
+func (l *ledger) isLatest() bool {
+	info, err := os.Stat(ledgerCache().Path(ledgerKey()))
+	return err == nil && l.written != nil && os.SameFile(info, l.written) && info.ModTime().Equal(l.written.ModTime()) && info.Size() == l.written.Size()
 }
 
 // visit returns the record of a job, or a zero one.
@@ -120,22 +129,22 @@ func (l *ledger) visit(job string) visitRecord {
 
 // put makes a job the newest one.
 func (l *ledger) put(job visitRecord) {
-	l.forget(job.Job)
-	l.Visits = append(l.Visits, job)
+	l.Visits = append(slices.DeleteFunc(l.Visits, func(v visitRecord) bool { return v.Job == job.Job }), job)
 }
 
-func (l *ledger) forget(job string) {
-	l.Visits = slices.DeleteFunc(l.Visits, func(v visitRecord) bool { return v.Job == job })
-}
-
-// writer returns the newest job that ran at a time, or a zero record.
-func (l *ledger) writer(at int64) visitRecord {
+// writer returns a job that ran at a time, or a zero record. It prefers a job with the programs that have created the file, and
+// then the newest one.
+func (l *ledger) writer(at int64, maker commandID) (found visitRecord) {
 	for _, job := range slices.Backward(l.Visits) {
-		if job.Start < at && at <= job.End {
+		switch {
+		case at <= job.Start || at > job.End:
+		case maker == 0 || job.Programs == maker:
 			return job
+		case found.Job == "":
+			found = job
 		}
 	}
-	return visitRecord{}
+	return found
 }
 
 // ranAlone reports whether no other job has run at the same time as a job, so that the ledger knows its outputs.
@@ -145,38 +154,67 @@ func (l *ledger) ranAlone(job visitRecord) bool {
 	})
 }
 
-// update records the changes that a look has found.
-func (l *ledger) update(s *survey, now int64) {
-	hasOldSizes := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
-	for name, info := range s.files {
-		_, stamp := identify(info)
-		e := l.Files[name]
-		if e.describes(info) || info.IsDir() {
-			continue
+// lastListed returns the last time at which a look would have found a file, or 0.
+func (l *ledger) lastListed(name string) int64 {
+	for name != path.Dir(name) {
+		name = path.Dir(name)
+		if at, known := l.Listed[name]; known {
+			return at
 		}
-		if e != nil && stamp <= e.Printed {
-			e.Stamp, e.Size = stamp, info.Size()
+	}
+	return 0
+}
+
+// update records the changes that a look has found. guess returns the writer of a file whose history the ledger lacks.
+func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) {
+	hasOldSizes := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
+	reader := newContentReader()
+	for _, name := range s.order {
+		info, e := s.files[name], l.Files[name]
+		if e != nil && !e.describes(info) {
+			if newer, err := os.Stat(name); err == nil { // another client can have looked later
+				info = newer
+			}
+		}
+		if e.describes(info) {
+			if e.Sum == unknownSum {
+				e.Sum, _ = reader.read(name, info, e)
+			}
 			continue
 		}
 		// The files of a moved folder keep their times, and a file server has a clock of its own.
-		at := min(max(stamp, l.Complete+1), now)
-		by := l.writer(at)
+		_, stamp := identify(info)
+		listed := l.lastListed(name)
+		at := min(max(stamp, listed+1), now)
 		if e == nil {
-			e = &entry{Seen: at, Handmade: by.Job == ""}
+			e = &entry{Seen: at}
 			l.Files[name] = e
 		}
-		e.change(stamp, info.Size(), at, by)
+		by := l.writer(at, e.Maker)
+		switch {
+		case stamp <= e.Printed:
+			by = visitRecord{Command: e.Printer}
+		case listed == 0 && e.Changed == 0: // it can have been there for ever
+			e.Seen = 0
+			if by.Job == "" {
+				by = guess(at)
+			}
+		}
+		if e.Stamp == 0 {
+			e.Handmade, e.Maker = by.Command == 0, by.Programs
+		}
+		sum, grown := reader.read(name, info, e)
+		e.change(version{sum: sum, stamp: stamp, size: info.Size(), grown: grown}, at, by)
 		if by.Job == "" && hasOldSizes { // it can have grown and shrunk since the last look
 			e.Reset = at
 		}
 	}
-	for name, e := range l.Files {
-		isSought := s.complete || slices.Contains(s.asked, name)
-		if !isSought || e.Stamp == 0 || e.Printed != 0 || s.files[name] != nil {
-			continue
-		}
-		if (s.complete && filepath.IsLocal(name)) || !exists(name) {
-			e.change(0, 0, now, l.writer(now))
+	l.updateRemoved(s, now)
+	for folder, isListed := range s.folders {
+		if isListed {
+			l.Listed[folder] = now
+		} else if _, known := l.Listed[folder]; !known {
+			l.Listed[folder] = 0
 		}
 	}
 	if s.complete {
@@ -184,34 +222,16 @@ func (l *ledger) update(s *survey, now int64) {
 	}
 }
 
-// describes reports whether a file is as the entry has it. The entry can be nil.
-func (e *entry) describes(info os.FileInfo) bool {
-	_, stamp := identify(info)
-	return e != nil && e.Stamp == stamp && e.Size == info.Size()
-}
-
-func (e *entry) change(stamp, size, at int64, by visitRecord) {
-	if stamp == 0 || size < e.Size {
-		e.Reset = at
+func (l *ledger) updateRemoved(s *survey, now int64) {
+	for name, e := range l.Files {
+		if e.Stamp == 0 || s.files[name] != nil {
+			continue
+		}
+		if !s.complete && !s.folders[path.Dir(name)] && !slices.Contains(s.asked, name) {
+			continue
+		}
+		if _, err := os.Stat(name); err != nil {
+			e.change(version{sum: absentSum}, now, l.writer(now, e.Maker))
+		}
 	}
-	e.Grown = size > e.Size
-	e.Stamp, e.Size = stamp, size
-	e.Changed, e.Job, e.Command = at, by.Job, by.Command
-	if by.Job == "" {
-		return
-	}
-	e.Owners = with(e.Owners, by.Command)
-	if e.Born == 0 {
-		e.Born = at
-	}
-}
-
-// with returns a list that ends with a command, and has at most maxCommands elements.
-func with(list []commandID, c commandID) []commandID {
-	list = append(without(list, c), c)
-	return list[max(len(list)-maxCommands, 0):]
-}
-
-func without(list []commandID, c commandID) []commandID {
-	return slices.DeleteFunc(list, func(other commandID) bool { return other == c })
 }

@@ -132,7 +132,7 @@ func TestEachWayToNameAFile(t *testing.T) {
 		if results[i].serves(p.describe(p.finder("third", line), "cases/one")) {
 			t.Errorf("%s: is reused after the edit", line)
 		}
-		if path, err := p.finder("first", line).Changed(t.Context(), results[i].task(), false); err != nil || (path == "" && line != "grep -rh echo lib") {
+		if path, err := changedIn(t, p.finder("first", line), results[i].task(), false); err != nil || (path == "" && line != "grep -rh echo lib") {
 			t.Errorf("%s: can be continued after the edit: %v", line, err)
 		}
 	}
@@ -211,7 +211,7 @@ func TestFolderOfAllInputs(t *testing.T) {
 	p.run(f, "lib/data", "")
 	check := func(when string, reused bool, changed string) {
 		t.Helper()
-		path, err := p.finder(r.job, line).Changed(t.Context(), r.task(), false)
+		path, err := changedIn(t, p.finder(r.job, line), r.task(), false)
 		if got := r.serves(p.describe(p.finder("next", line), "in/a.txt")); got != reused || path != changed || err != nil {
 			t.Errorf("%s: reused: %v, changed: %q, %v", when, got, path, err)
 		}
@@ -234,7 +234,7 @@ func TestContinueIgnoresTheJobItself(t *testing.T) {
 		f := p.finder("job", line)
 		r := p.run(f, "in/a.txt", "")
 		p.run(f, "lib/data", "")
-		if path, err := p.finder("job", line).Changed(t.Context(), r.task(), false); path != "" || err != nil {
+		if path, err := changedIn(t, p.finder("job", line), r.task(), false); path != "" || err != nil {
 			t.Errorf("%s: %q has changed: %v", line, path, err)
 		}
 	}
@@ -247,7 +247,7 @@ func TestContinueNamesAMovedOutput(t *testing.T) {
 	p.sh("mv in/a.txt.out out")
 	for _, alone := range []bool{false, true} {
 		f := p.finder("job", line)
-		path, err := f.Changed(t.Context(), r.task(), alone)
+		path, err := changedIn(t, f, r.task(), alone)
 		if path != "" || err != nil || !strings.Contains(strings.Join(f.Doubts(), " "), "in/a.txt.out") {
 			t.Errorf("%q has changed: %v, with the doubts %q", path, err, f.Doubts())
 		}
@@ -265,11 +265,11 @@ func TestContinueAfterOtherInputsHaveWritten(t *testing.T) {
 		for _, task := range tasks {
 			f.RecordUses(task)
 		}
-		if path, err := f.Changed(t.Context(), tasks[0], false); path != "" || err != nil || len(f.Doubts()) != 1 {
+		if path, err := changedIn(t, f, tasks[0], false); path != "" || err != nil || len(f.Doubts()) != 1 {
 			t.Errorf("%s: %q has changed: %v, with the doubts %q", line, path, err, f.Doubts())
 		}
 		p.sh("echo 11 >in/one")
-		if path, err := f.Changed(t.Context(), tasks[1], false); path != "in/one" || err != nil {
+		if path, err := changedIn(t, f, tasks[1], false); !strings.HasPrefix(path, "in/one") || err != nil {
 			t.Errorf("%s: %q has changed after an edit: %v", line, path, err)
 		}
 	}
@@ -334,7 +334,7 @@ func TestPrivateJobNamesAChangedFolder(t *testing.T) {
 	job := Job{ID: "job", Line: "ls $ROOT/lib", Env: p.env}
 	r := p.run(NewFinder(job), "", "")
 	p.sh("touch lib/new")
-	if path, err := NewFinder(job).Changed(t.Context(), r.task(), false); path != p.dir+"/lib" || err != nil {
+	if path, err := changedIn(t, NewFinder(job), r.task(), false); path != p.dir+"/lib" || err != nil {
 		t.Errorf("%q has changed: %v", path, err)
 	}
 }
@@ -439,4 +439,10 @@ func FuzzReadWords(f *testing.F) {
 			t.Errorf("%q has an unknown word without a source", line)
 		}
 	})
+}
+
+// changedIn returns the changed files of a task as one text.
+func changedIn(t *testing.T, f *Finder, task *api.Task, alone bool) (string, error) {
+	paths, err := f.Changed(t.Context(), task, alone)
+	return strings.Join(paths, " "), err
 }

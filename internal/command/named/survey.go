@@ -13,41 +13,53 @@ import (
 )
 
 const (
-	// surveyTime limits a look through the folder for a job that takes earlier results, and glanceTime for any other job.
+	// surveyTime limits a look through the folder that only serves later jobs. After glanceTime and minSurveyed files, it also ends
+	// for a job that neither reuses results nor continues. A look on which a result depends has no limit.
 	surveyTime, glanceTime = 3 * time.Second, 100 * time.Millisecond
-	// maxSurveyed is the number of files at which a look ends.
+	minSurveyed            = 1000
+	// maxSurveyed is the number of files that a look records. It then goes on, but records only as many recent ones again.
 	maxSurveyed = 200_000
 	// entriesPerRead is the number of entries of a folder that a look reads at once.
-	entriesPerRead = 1024
+	entriesPerRead = 256
 )
 
 // survey is one look through the current folder. It visits the upper folders first.
 type survey struct {
-	mu       sync.Mutex             // guards the fields until takeSurvey returns
-	files    map[string]fs.FileInfo // regular files and folders, by path
 	asked    []string               // the paths that it looks at first
+	skipped  patterns               // the folders that it does not enter
+	isRecent func(stamp int64) bool // nil if the look ends at maxSurveyed
+	glance   bool
+
+	began time.Time
+
+	mu       sync.Mutex             // guards the fields below until take returns
+	files    map[string]fs.FileInfo // regular files, by path
+	order    []string               // their paths
+	folders  map[string]bool        // true if files has all that the folder contains
 	complete bool
 }
 
-// takeSurvey looks at some paths, and then through the current folder. It does not wait for a file server that hangs.
-func takeSurvey(ctx context.Context, limit time.Duration, paths []string) *survey {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	s := &survey{files: map[string]fs.FileInfo{}, asked: paths}
+// take looks through the folder. It does not wait beyond the end of ctx for a file server that hangs.
+func (s *survey) take(ctx context.Context) {
+	if s.isRecent == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, surveyTime)
+		defer cancel()
+	}
+	s.files, s.folders, s.began = map[string]fs.FileInfo{}, map[string]bool{}, time.Now()
 	done := make(chan bool, 1)
 	go func() { done <- s.walk(ctx) }()
 	select {
 	case s.complete = <-done:
 	case <-ctx.Done():
 	}
-	s.mu.Lock() // waits for the last call of add
+	s.mu.Lock() // waits for the last call of record
 	defer s.mu.Unlock()
-	return s
 }
 
 // walk reports whether it has reached the end. It enters each folder once, and follows the links that lead outside.
 func (s *survey) walk(ctx context.Context) bool {
-	for _, name := range append(s.asked, ".") {
+	for _, name := range s.asked {
 		s.add(ctx, name)
 	}
 	root := realPath(".")
@@ -56,7 +68,8 @@ func (s *survey) walk(ctx context.Context) bool {
 	for queue := []string{"."}; len(queue) > 0; queue = queue[1:] {
 		folder, target := queue[0], realPath(queue[0])
 		isAlias := strings.HasPrefix(target, root+"/") && target != path.Join(root, folder)
-		if entered[target] || isAlias || strings.HasPrefix(root, target+"/") {
+		isAbove := strings.HasPrefix(root, strings.TrimSuffix(target, "/")+"/") && target != root
+		if entered[target] || isAlias || isAbove || s.skipped.match(folder) {
 			continue
 		}
 		entered[target] = true
@@ -69,6 +82,13 @@ func (s *survey) walk(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+func (s *survey) size() int { return len(s.files) + len(s.folders) }
+
+func (s *survey) isOver(ctx context.Context) bool {
+	hasGlanced := s.glance && s.size() > minSurveyed && time.Since(s.began) > glanceTime
+	return ctx.Err() != nil || hasGlanced || (s.isRecent == nil && s.size() >= maxSurveyed)
+}
+
 // addEntries adds the entries of a folder, and returns the folders among them. It reports whether the look can go on.
 func (s *survey) addEntries(ctx context.Context, folder string) (below []string, ok bool) {
 	f, err := os.Open(folder)
@@ -76,48 +96,48 @@ func (s *survey) addEntries(ctx context.Context, folder string) (below []string,
 		return nil, true // a command cannot list it either
 	}
 	defer f.Close()
-	for ctx.Err() == nil && len(s.files) < maxSurveyed {
+	for !s.isOver(ctx) {
 		entries, err := f.ReadDir(entriesPerRead)
 		for _, e := range entries {
 			if name := path.Join(folder, e.Name()); !belongsToTool(folder, e) && s.add(ctx, name) {
 				below = append(below, name)
 			}
 		}
+		if err == io.EOF && s.size() < maxSurveyed {
+			s.record(ctx, func() { s.folders[folder] = true })
+		}
 		if err != nil {
-			return below, err == io.EOF
+			return below, true
 		}
 	}
 	return nil, false
 }
 
-// add adds a path unless the time is over, and reports whether the path is a folder.
+// add adds a path, and reports whether it is a folder.
 func (s *survey) add(ctx context.Context, name string) bool {
 	info, err := os.Stat(name)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err != nil || ctx.Err() != nil {
+	if err != nil {
 		return false
 	}
-	if info.IsDir() || info.Mode().IsRegular() {
-		s.files[name] = info
+	_, stamp := identify(info)
+	hasRoom := s.size() < maxSurveyed
+	isWanted := hasRoom || (s.isRecent != nil && s.size() < 2*maxSurveyed && s.isRecent(stamp))
+	switch {
+	case info.IsDir() && hasRoom:
+		s.record(ctx, func() { s.folders[name] = false })
+	case info.Mode().IsRegular() && isWanted:
+		s.record(ctx, func() { s.files[name], s.order = info, append(s.order, name) })
 	}
 	return info.IsDir()
 }
 
-// emptiedSince returns the folders that have lost an entry after a time. They are newer than all their entries.
-func (s *survey) emptiedSince(since int64) (folders []string) {
-	newest := map[string]int64{}
-	for name, info := range s.files {
-		if _, changed := identify(info); name != "." {
-			newest[path.Dir(name)] = max(newest[path.Dir(name)], changed)
-		}
+// record makes a change unless take has returned.
+func (s *survey) record(ctx context.Context, change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ctx.Err() == nil {
+		change()
 	}
-	for name, info := range s.files {
-		if info.IsDir() && info.ModTime().UnixNano() > max(since, newest[name]) {
-			folders = append(folders, name)
-		}
-	}
-	return folders
 }
 
 // realPath returns the absolute path of a file without symbolic links, as far as the system can tell.

@@ -3,16 +3,16 @@ package named
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"io"
-	"maps"
+	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"farm/api"
+	"farm/internal/command/shell"
 )
 
 // printTime is the time after the end of a job in which its client can still write results and messages.
@@ -22,7 +22,6 @@ const printTime = 10 * time.Second
 type ClientFiles struct {
 	Inputs  []string // the client reads the inputs from them
 	Results []string // it writes the results to them
-	Ignored []string // files and folders that the command does not read, according to the user
 }
 
 type clientFilesKey struct{}
@@ -34,77 +33,118 @@ func WithClientFiles(ctx context.Context, files ClientFiles) context.Context {
 
 // Visit is the stay of a job in the current folder. It keeps the ledger of that folder. A nil Visit knows and records nothing.
 type Visit struct {
-	ledger   *ledger
-	record   visitRecord
-	limit    time.Duration   // of a look
-	root     string          // real path of the folder
-	appended []string        // files to which all inputs append; they can lie outside the folder
-	ignored  []string        // see ClientFiles
-	followed map[string]bool // paths whose change makes an input run again; true if the files below count too
-	printed  map[string]bool // files that get the results
-	messages map[string]bool // the file that gets standard error
-	complete bool            // the first look has reached its end
+	ledger  *ledger
+	record  visitRecord
+	here    bool
+	glance  bool       // see survey
+	earlier []*api.Job // see Job
+	root    string     // real path of the folder
+
+	appended []string // files to which all inputs append; they can lie outside the folder
+	modules  patterns // see modulesOf
+	ignored  patterns // see Job
+	wide     patterns // see step
+
+	followed      pathSet // paths whose change makes an input run again
+	inputs        pathSet // those of them that are inputs, or belong to only some inputs
+	scripts       pathSet // those that the command runs
+	inUse         pathSet // see RecordUse
+	declaredInUse pathSet
+	printed       pathSet // files that get the results or messages of the client
+	logs          pathSet // those that get the messages
+
+	earlierStages, laterStages map[commandID]bool // nil until Changes needs them
 }
 
 // Arrive looks through the current folder before a job runs. find returns the record of another job, or nil.
 //
-// A job in private folders gets a Visit only if it appends to a file, or if its context has ClientFiles and the folder has
-// a ledger: the job can then be a step between jobs that run here.
+// A job in private folders gets a Visit only if it appends to a file or has modules, or if its context has ClientFiles and the
+// folder has a ledger: the job can then be a step between jobs that run here.
 func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit {
 	files, hasFiles := ctx.Value(clientFilesKey{}).(ClientFiles)
-	appended := NewFinder(job).appendedByAll()
+	words := shell.ReadWords(job.Line, variablesOf(job))
+	appended, modules := NewFinder(job).appendedByAll(), modulesOf(job, words)
 	mayBeStep := hasFiles && exists(ledgerCache().Path(ledgerKey()))
-	if !job.Here && !mayBeStep && len(appended) == 0 {
+	if !job.Here && !mayBeStep && len(appended)+len(modules) == 0 {
 		return nil
 	}
-	sum := sha256.New()
-	_, _ = io.WriteString(sum, job.Line) // a hash has no errors
-	v := &Visit{limit: glanceTime, root: realPath("."), followed: map[string]bool{}, printed: map[string]bool{}, messages: map[string]bool{}}
-	if job.Here && (job.Reuse || find(job.ID) != nil) {
-		v.limit = surveyTime
+	v := &Visit{here: job.Here, glance: !job.Here || (!job.Reuse && len(job.Earlier) == 0), earlier: job.Earlier, root: realPath("."),
+		followed: pathSet{}, inputs: pathSet{}, scripts: pathSet{}, inUse: pathSet{}, declaredInUse: pathSet{}, printed: pathSet{}, logs: pathSet{}}
+	v.appended, v.ignored, v.modules = v.keys(appended), v.keys(job.Ignored), v.keys(modules)
+	if job.Here { // the look finds those in the folder anyway
+		v.modules = slices.DeleteFunc(v.modules, filepath.IsLocal)
 	}
-	for _, name := range appended {
-		v.appended = append(v.appended, v.key(name))
+	v.followScripts(words)
+
+	s := v.survey(ctx, job.Here && len(job.Earlier) > 0)
+	v.FollowInputs(slices.Concat(files.Inputs, s.pathsOf(os.Stdin))...)
+	logs := slices.Concat(s.pathsOf(os.Stderr), v.keys(pipedFiles(os.Stderr)))
+	for _, name := range slices.Concat(v.keys(files.Results), s.pathsOf(os.Stdout), v.keys(pipedFiles(os.Stdout)), logs) {
+		if !isOfSystem(name) {
+			v.printed[name], v.logs[name] = true, slices.Contains(logs, name)
+		}
 	}
-	for _, name := range files.Results {
-		v.printed[v.key(name)] = true
-	}
-	for _, name := range files.Ignored {
-		v.ignored = append(v.ignored, v.key(name))
-	}
-	v.Follow(files.Inputs...)
 
 	defer lockLedger()()
-	s := takeSurvey(ctx, v.limit, v.appended)
-	v.ledger, v.complete = readLedger(), s.complete
-	addStream(s, os.Stdin, v.followed)
-	addStream(s, os.Stdout, v.printed)
-	addStream(s, os.Stderr, v.messages)
-	v.record = visitRecord{Job: job.ID, Command: commandID(short(sum)), Start: time.Now().UnixNano(), Open: true}
-	v.catchUp(s, find)
+	v.ledger = readLedger()
+	now := time.Now().UnixNano()
+	v.record = visitRecord{Job: job.ID, Command: hashCommand(job.Line), Programs: programsIn(words), Start: now, Resumed: now, Checked: now, Open: true}
+	v.catchUp(find)
+	v.update(s, now)
 	v.ledger.write()
 	return v
 }
 
-// addStream adds the path of a redirected stream to a set.
-func addStream(s *survey, stream *os.File, set map[string]bool) {
-	own, err := stream.Stat()
-	if err != nil {
-		return
+// survey looks through the folder. A thorough look reaches each file, however long that takes.
+func (v *Visit) survey(ctx context.Context, thorough bool) *survey {
+	s := &survey{asked: slices.Clone(v.appended), skipped: v.ignored, glance: v.glance}
+	for _, pattern := range v.modules {
+		found, _ := filepath.Glob(path.Join(escape.Replace(path.Dir(pattern)), path.Base(pattern))) // an odd extension matches nothing
+		s.asked = append(s.asked, found...)
 	}
-	for name, info := range s.files {
-		if os.SameFile(own, info) {
-			set[name] = true
+	if thorough {
+		oldest := slices.MinFunc(v.earlier, func(a, b *api.Job) int { return cmp.Compare(a.Created, b.Created) })
+		s.isRecent = func(stamp int64) bool { return stamp > oldest.Created && !v.hasRunAt(stamp) }
+	}
+	s.take(ctx)
+	return s
+}
+
+// hasRunAt reports whether one of the earlier jobs ran at a time, by the records of the farm.
+func (v *Visit) hasRunAt(at int64) bool {
+	return slices.ContainsFunc(v.earlier, func(job *api.Job) bool {
+		return job.Total > job.Reused && job.Created <= at && at <= cmp.Or(job.Finished, at)
+	})
+}
+
+// update adds a look to the ledger. The client's own writing does not count as a change by the user.
+func (v *Visit) update(s *survey, now int64) {
+	for name := range v.printed {
+		e := v.ledger.Files[name]
+		if e == nil {
+			e = &entry{Seen: now}
+			v.ledger.Files[name] = e
+		}
+		e.Printer, e.Printed, e.Log, e.Handmade = v.record.Command, now+int64(printTime), v.logs[name], false
+		e.Owners = with(e.Owners, v.record.Command)
+	}
+	v.ledger.update(s, now, func(at int64) visitRecord {
+		if v.hasRunAt(at) {
+			return visitRecord{Command: v.record.Command, Programs: v.record.Programs}
+		}
+		return visitRecord{}
+	})
+	for _, pattern := range v.modules {
+		if path.IsAbs(pattern) {
+			v.ledger.Listed[path.Dir(pattern)] = now
 		}
 	}
 }
 
-// catchUp records the changes since the last look. They belong to the user, or to a job that has gone on without a client.
-func (v *Visit) catchUp(s *survey, find func(id string) *api.Job) {
-	l, now := v.ledger, v.record.Start
-	var lastEnd int64
-	for i := range l.Visits {
-		other := &l.Visits[i]
+// catchUp records how long the jobs have run that go on without a client, or with another one.
+func (v *Visit) catchUp(find func(id string) *api.Job) {
+	for i := range v.ledger.Visits {
+		other := &v.ledger.Visits[i]
 		if !other.Open {
 			continue
 		}
@@ -115,32 +155,14 @@ func (v *Visit) catchUp(s *survey, find func(id string) *api.Job) {
 		}
 		isRunning := job.Succeeded+job.Failed < job.Total && job.Attendance != "held"
 		if isRunning || other.End == 0 || other.Progress != progressOf(job) {
-			other.End, other.Inputs = cmp.Or(job.Finished, now), int(job.Inputs)
-			lastEnd = max(lastEnd, other.End)
+			other.End, other.Inputs = cmp.Or(job.Finished, v.record.Start), int(job.Inputs)
 		}
 		other.Progress, other.Open = progressOf(job), job.State != "succeeded"
-	}
-	v.expectPrinting(now)
-	l.update(s, now)
-	if lastEnd != 0 && s.complete { // an output of such a job can be gone before any look has seen it
-		for _, folder := range s.emptiedSince(lastEnd) {
-			l.Files[folder+"/"] = &entry{Changed: l.Complete}
-		}
 	}
 }
 
 // progressOf returns a number that grows when a task of a job ends, and when the job is retried.
 func progressOf(job *api.Job) uint64 { return job.Retries<<40 + job.Succeeded + job.Failed }
-
-// expectPrinting keeps the client's own writing from counting as a change by the user.
-func (v *Visit) expectPrinting(now int64) {
-	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(v.printed)), maps.Keys(v.messages)) {
-		if e := v.ledger.Files[name]; e == nil || e.Printed == 0 {
-			v.ledger.Files[name] = &entry{Seen: now, Born: now}
-		}
-		v.ledger.Files[name].Printed = now + int64(printTime)
-	}
-}
 
 // Begin records that the job exists, and can write from now on. A continued job keeps its first start.
 func (v *Visit) Begin(job *api.Job) {
@@ -149,16 +171,24 @@ func (v *Visit) Begin(job *api.Job) {
 	}
 	defer lockLedger()()
 	v.reread()
-	v.record.Created = job.Created
+	v.record.Created, v.record.Accepted = job.Created, v.ignored
 	if earlier := v.ledger.visit(job.Id); earlier.Created == job.Created {
 		v.record.Start = earlier.Start
+		v.record.Accepted = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier.Accepted, v.ignored))))
+		if job.State == "succeeded" {
+			v.record.Resumed = earlier.Resumed
+		}
 	}
 	v.ledger.put(v.record)
+	v.markFiles()
 	v.ledger.write()
 }
 
 // reread takes over what other jobs have recorded meanwhile, unless the user has no cache.
 func (v *Visit) reread() {
+	if v.ledger.isLatest() {
+		return
+	}
 	if newer := readLedger(); len(newer.Visits) > 0 {
 		v.ledger = newer
 	}
@@ -167,24 +197,51 @@ func (v *Visit) reread() {
 // Follow records files and whole folders whose change makes an input run again.
 func (v *Visit) Follow(paths ...string) {
 	for _, name := range paths {
-		if v != nil && len(v.followed) < maxUses {
-			v.followed[v.key(name)] = true
-		}
+		v.follow(name, true, false)
 	}
 }
 
-// followFiles is like Follow for a name that does not stand for a whole folder, and for the files that it matches.
-func (v *Visit) followFiles(name string, matches map[string]uint64) {
-	if v == nil || len(v.followed) >= maxUses {
+// FollowInputs is like Follow for the files that hold the inputs, or belong to only some of them.
+func (v *Visit) FollowInputs(paths ...string) {
+	for _, name := range paths {
+		v.follow(name, true, true)
+	}
+}
+
+func (v *Visit) follow(name string, withFilesBelow, isInput bool) {
+	if v == nil {
 		return
 	}
 	name = v.key(name)
-	if !v.followed[name] {
-		v.followed[name] = false
+	v.followed.add(name, withFilesBelow)
+	if isInput {
+		v.inputs.add(name, withFilesBelow)
 	}
-	for match := range matches {
-		v.Follow(match)
+}
+
+// followWide records a folder or pattern with too many files. The current folder does not count, because it also gets the logs.
+func (v *Visit) followWide(name string) {
+	name = v.key(name)
+	if name != "." && len(v.wide) < MaxNames && !slices.Contains(v.wide, name) {
+		v.wide = append(v.wide, name)
 	}
+}
+
+// followScripts records the scripts of a line.
+func (v *Visit) followScripts(words shell.Words) {
+	if v == nil {
+		return
+	}
+	for _, name := range scriptsIn(words) {
+		v.scripts.add(v.key(name), false)
+	}
+}
+
+func (v *Visit) keys(names []string) (keys []string) {
+	for _, name := range names {
+		keys = append(keys, v.key(name))
+	}
+	return keys
 }
 
 // key returns the path under which the ledger has a file.
@@ -196,84 +253,53 @@ func (v *Visit) key(name string) string {
 		name = filepath.Join(v.root, name)
 	}
 	for _, root := range []string{v.root, os.Getenv("PWD")} {
-		if rest, ok := strings.CutPrefix(name, root+"/"); ok && root != "" {
+		if rest, ok := strings.CutPrefix(name+"/", root+"/"); ok && root != "" {
 			return filepath.Clean(rest)
 		}
 	}
-	return name
+	return filepath.Clean(name)
 }
 
-// follows reports whether the job follows a file, or a folder above it.
-func (v *Visit) follows(name string) bool {
-	if _, isNamed := v.followed[name]; isNamed {
-		return true
-	}
-	for ; !v.followed[name]; name = filepath.Dir(name) {
-		if name == filepath.Dir(name) {
-			return false
-		}
-	}
-	return true
-}
-
-// ignores reports whether the user has declared that a file, or a folder above it, does not matter.
-func (v *Visit) ignores(name string) bool {
-	return slices.ContainsFunc(v.ignored, func(ignored string) bool {
-		return ignored == "." || ignored == v.root || strings.HasPrefix(name+"/", ignored+"/")
-	})
-}
-
-// Leave records what the job has written. origins has the jobs that have computed the results which this one has taken over,
-// each with the time of its end, or 0 if that is unknown. Leave returns sentences about the changes since these jobs.
-func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int64) (doubts []string) {
-	defer lockLedger()()
+// Leave records what the job has written. tookResults means that it has reused or kept results. Leave then returns a sentence
+// about an output that is no longer as its run has left it, or "".
+func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note string) {
 	computes := job.Total > job.Reused
 	s := &survey{}
 	if computes || job.Spec.GetKeepFiles() {
-		s = takeSurvey(ctx, v.limit, v.appended)
+		s = v.survey(ctx, false)
 	}
+	defer lockLedger()()
 	v.reread()
 	now := time.Now().UnixNano()
+	if latest := v.ledger.visit(job.Id); latest.Checked > v.record.Checked { // another client has continued the job
+		v.record = latest
+	}
 	v.record.End, v.record.Inputs = now, int(job.Inputs)
 	v.record.Progress, v.record.Open = progressOf(job), job.State != "succeeded"
 	v.ledger.put(v.record)
-	v.expectPrinting(now)
-	v.ledger.update(s, now)
-	newestOutput := v.markFiles()
-
-	own := v.ledger.Steps[v.record.Command]
-	own.LastJob = job.Id
-	if own.Rank == 0 {
-		own.Rank = min(v.record.Start, cmp.Or(newestOutput, v.record.Start))
+	v.update(s, now)
+	v.markFiles()
+	if !computes && !v.record.Open {
+		v.record.End = v.record.Start
+		v.ledger.put(v.record)
 	}
-	if len(origins) > 0 {
-		doubts = v.Doubts(origins)
-		own.Told = now
+	if lost := v.lostOutput(v.ledger.Steps[v.record.Command].Ended); lost != "" && tookResults && v.here {
+		note = fmt.Sprintf("farm does not restore the output %.200q, which has been edited or removed, because the command line does not name it", lost)
 	}
-	if computes {
-		own.Computed = now
-		for name := range v.printed { // the results are new
-			if e := v.ledger.Files[name]; e.Size > 0 {
-				e.Changed, e.Job, e.Command = now, job.Id, v.record.Command
-			}
-		}
-	} else {
-		v.ledger.forget(job.Id)
-	}
-	v.ledger.Steps[v.record.Command] = own
+	v.ledger.Steps[v.record.Command] = step{LastJob: job.Id, Ended: now, Wide: v.wide}
 	v.ledger.write()
-	return doubts
+	return note
 }
 
-// markFiles records which files the job follows. It returns the latest Born among the outputs of the job, or 0.
-func (v *Visit) markFiles() (newestOutput int64) {
+// markFiles records which files the job follows.
+func (v *Visit) markFiles() {
 	for name, e := range v.ledger.Files {
-		if v.follows(name) {
-			e.Followers, e.Owners = with(e.Followers, v.record.Command), without(e.Owners, v.record.Command)
+		if v.followed.has(name) {
+			e.Followers = with(e.Followers, v.record.Command)
 		}
-		if e.Job == v.record.Job {
-			newestOutput = max(newestOutput, e.Born)
+		if v.inputs.has(name) {
+			e.Readers = with(e.Readers, v.record.Command)
 		}
+		e.Script = e.Script || v.scripts.has(name)
 	}
-	return newestOutput
 }

@@ -1,6 +1,7 @@
 package named
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -12,105 +13,135 @@ import (
 	"farm/api"
 )
 
-// replay carries out some events, and returns what each job says. "run LINE" and "detach LINE" are jobs that compute two
-// inputs at once. "reuse LINE" takes the results of the last such job with that line, "add LINE" also computes a further input,
-// "ignore PATH" applies to the later jobs, and any other event is a script of the user.
+// replay carries out some events, and returns what each job says. "run LINE" and "detach LINE" are jobs that compute the inputs
+// 1 and 2 at once. "reuse LINE" takes the results of the last such job with that line, and "add LINE" also computes the input 3.
+// "ignore PATTERN" applies to the next job, and any other event is a script of the user.
 func (p *project) replay(events []string) (said []string) {
-	jobs, origins := map[string]*api.Job{}, map[string]map[string]int64{}
-	var files ClientFiles
+	jobs, holders, origins := map[string]*api.Job{}, map[string]*api.Job{}, map[string][]string{}
+	var ignored []string
 	for i, event := range events {
 		verb, line, _ := strings.Cut(event, " ")
 		if verb == "ignore" {
-			files.Ignored = append(files.Ignored, os.Expand(line, func(string) string { return realPath(".") }))
+			ignored = append(ignored, os.Expand(line, func(string) string { return realPath(".") }))
 			continue
 		}
 		if !slices.Contains([]string{"run", "detach", "reuse", "add"}, verb) {
-			p.sh("sleep 0.02; " + event) // the clock of a file system is coarse
+			p.sh("sleep 0.02; " + event + "; sleep 0.02") // the clock of a file system is coarse
 			continue
 		}
-		job := &api.Job{Id: strconv.Itoa(i), Created: 1, Total: 2, Inputs: 2}
-		described := Job{ID: job.Id, Line: line, Env: p.env, Here: true, Reuse: true}
-		v := Arrive(WithClientFiles(p.t.Context(), files), described, func(id string) *api.Job { return jobs[id] })
-		described.Visit, jobs[job.Id] = v, job
-		said = append(said, v.Replaced())
+		job := &api.Job{Id: strconv.Itoa(i), Created: time.Now().UnixNano(), Total: 2, Inputs: 2}
+		described := Job{ID: job.Id, Line: line, Env: p.env, Here: true, Reuse: true, Ignored: ignored}
+		reuses := verb == "reuse" || verb == "add"
+		if reuses {
+			described.Earlier = []*api.Job{holders[line]}
+		} else {
+			origins[line] = nil
+		}
+		v := Arrive(p.t.Context(), described, func(id string) *api.Job { return jobs[id] })
+		described.Visit, jobs[job.Id], ignored = v, job, nil
+		p.describe(NewFinder(described), "1")
+		p.describe(NewFinder(described), "2")
+		var changed []string
+		for _, origin := range origins[line] {
+			changed = append(changed, v.Changes(holders[line], origin)...)
+		}
+		said = append(said, cmp.Or(v.Replaced(), strings.Join(slices.Compact(changed), " ")))
+		if reuses && said[len(said)-1] != "" {
+			continue
+		}
 		v.Begin(job)
-		p.describe(NewFinder(described), "")
-		if verb == "reuse" {
-			job.Reused, job.State = 2, "succeeded"
-			said[len(said)-1] += strings.Join(v.Leave(p.t.Context(), job, origins[line]), " ")
-			continue
-		}
 		if verb == "detach" {
-			v.Leave(p.t.Context(), job, nil)
+			v.Leave(p.t.Context(), job, false)
 		}
-		p.sh(line)
+		holders[line] = job
+		job.Reused = map[string]uint64{"reuse": 2, "add": 1}[verb]
+		if verb != "reuse" {
+			p.sh("sleep 0.02; " + strings.ReplaceAll(line, "{}", "1"))
+			origins[line] = append(origins[line], job.Id)
+		}
 		job.Succeeded, job.State, job.Finished = 2, "succeeded", time.Now().UnixNano()
-		switch verb {
-		case "add":
-			job.Reused = 1
-			said[len(said)-1] += strings.Join(v.Leave(p.t.Context(), job, origins[line]), " ")
-		case "run":
-			v.Leave(p.t.Context(), job, nil)
-			fallthrough
-		default:
-			origins[line] = map[string]int64{}
+		if verb != "detach" {
+			said[len(said)-1] += v.Leave(p.t.Context(), job, reuses)
 		}
-		origins[line][job.Id] = job.Finished
 	}
 	return said
 }
 
+// stages are the scripts of a pipeline. Each run writes other contents into its named output, an unnamed one, and a common log.
+const stages = `for s in one two; do echo "date +%N | tee \$2 out/$s.side >>log" >$s; done; echo >in/1; echo >in/2`
+
 func TestChangesInTheFolder(t *testing.T) {
-	// The script writes two outputs and a log, which no line names.
-	const script = `echo 'for n in 1 2; do echo "$@" >out/$1$n; done; echo $1 >>log' >step; chmod +x step`
-	const pipeline = "run ./step a, run ./step b, run ./step c, "
+	const one, two = "sh one in/{} out/{}", "sh two out/{} cases/{}"
+	const pipeline, again = "run " + one + ", run " + two + ", ", "add " + one + ", add " + two + ", "
+	const ran, last = "run " + one + ", ", "reuse " + one
 	for _, c := range []struct{ name, events, want string }{
-		{"first step", pipeline + "reuse ./step a", ""},
-		{"second step after new runs", pipeline + pipeline + "reuse ./step b", ""},
-		{"edited step", pipeline + "run ./step b -v, run ./step c, reuse ./step b -v", ""},
-		{"earlier step", pipeline + "run ./step a -v, reuse ./step b, reuse ./step b", `"out/a1"`},
-		{"other settings", pipeline + "run ./step b -v, reuse ./step b", "has replaced outputs"},
-		{"edit", pipeline + "echo >>lib/data, reuse ./step a, reuse ./step a", `"lib/data"`},
-		{"edit before the run", "run ./step a, echo >>lib/data, run ./step b, reuse ./step b", ""},
-		{"edit by a later job", "run ./step a, run echo >>lib/data, reuse ./step a", `"lib/data"`},
-		{"edit during the run", "echo 'echo >>lib/data' >edit, run sh edit, reuse sh edit", `"lib/data"`},
-		{"removal beside a new file", pipeline + "rm out/a1; touch out/new, reuse ./step a", `"out/a1"`},
-		{"old file moved in", "mkdir ~/old; echo >~/old/f, run ./step a, mv ~/old ., reuse ./step a", `"old/f"`},
-		{"linked folder", "mkdir ~/far; ln -s ~/far . ; ln -s . ~/far/loop, run ./step a, echo >~/far/f, reuse ./step a", `: "far/f";`},
-		{"many files", "run ./step a, touch f{1..9}, reuse ./step a", "and 6 more"},
-		{"passing file", "run ./step a, touch f, reuse ./step a, rm f, reuse ./step a", ""},
-		{"followed folder", "run ls lib, touch lib/new, reuse ls lib", ""},
-		{"entered folder", "run cd lib, touch lib/new, reuse cd lib", `"lib/new"`},
-		{"current folder", "run ls ., touch new, reuse ls .", `"new"`},
-		{"input of the pipeline", "run cp lib/data x, run cat x, echo >>lib/data, run cp lib/data x, reuse cat x", ""},
-		{"input of a step that has not run", "run cp lib/data x, run cat x, echo >>lib/data, reuse cat x", `"lib/data"`},
-		{"input of a later step", "run touch x, run cat x lib/data, echo >>lib/data, run cat x lib/data, reuse touch x", `"lib/data"`},
-		{"new output of an earlier step", "run mktemp -p lib, run ./step a, run mktemp -p lib, reuse ./step a", `"lib/tmp.`},
-		{"input of another job", "run cat lib/data, run ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
-		{"earlier step beside a new input", pipeline + "run ./step a -v, add ./step b", `"out/a1"`},
-		{"new output of an earlier step beside a new input", "run mktemp -p lib, run ./step a, run mktemp -p lib, add ./step a", `"lib/tmp.`},
-		{"edit beside a new input", "run cat lib/data, run ./step a, echo >>lib/data, add ./step a", `"lib/data"`},
-		{"new input alone", pipeline + "add ./step a, add ./step b, add ./step c, add ./step a", ""},
-		{"ignored file", "ignore ./notes, run ./step a, touch notes, reuse ./step a", ""},
-		{"ignored folder", "ignore $PWD/lib/, run ./step a, echo >>lib/data, reuse ./step a", ""},
-		{"ignored current folder", "ignore $PWD, run ./step a, touch notes, reuse ./step a", ""},
-		{"beside an ignored name", "ignore lib/dat, run ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
-		{"detached jobs", "detach ./step a, detach ./step b, reuse ./step a", ""},
-		{"edit after a detached job", "detach ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
-		{"removal after a detached job", "detach ./step a, rm out/a1, reuse ./step a", `"out/"`},
+		{"edit", ran + "echo >>lib/data, " + last, "lib/data"},
+		{"replacement", ran + "echo 2 >new; touch -r lib/data new; mv new lib/data, " + last, "lib/data"},
+		{"removal", ran + "rm -r lib, " + last, "lib/data"},
+		{"older folder moved in", "mkdir ~/lib; echo 2 >~/lib/data, " + ran + "rm -r lib; mv ~/lib ., " + last, "lib/data"},
+		{"linked folder", "mkdir ~/far; ln -s ~/far .; ln -s . far/loop; echo >far/f, " + ran + "echo 1 >far/f, " + last, "far/f"},
+		{"same content", ran + "echo 1 >lib/data, " + last, ""},
+		{"undone edit", ran + "echo 2 >lib/data, " + last + ", echo 1 >lib/data, " + last, ""},
+		{"edit before the run", ran + "echo >>lib/data, " + ran + last, ""},
+		{"edit by another job", ran + "run echo >>lib/data, " + last, "lib/data"},
+		{"edit during the run", "echo 'echo >>lib/data' >edit, run sh edit, reuse sh edit", "lib/data"},
+		{"edit of a made table during the run", "run echo 1 >t, echo 'echo 22 >t' >edit, run sh edit, reuse sh edit", "t"},
+		{"table that a job makes again", ran + "run date +%N >t, add " + one + ", run date +%N >t, " + last, "t"},
+		{"table that another job names", ran + "echo >>lib/data, run wc lib/data, " + last, "lib/data"},
+		{"new file that grows", ran + "echo >notes, " + last + ", echo >>notes, " + last, ""},
+		{"new file before a further run", ran + "echo >notes, add " + one + ", echo >>notes, " + last, "notes"},
+		{"own products", ran + ran + "add " + one + ", " + last, ""},
+		{"products of other options", "run sh one -v out/1, " + ran + last, ""},
+		{"script of a later stage", pipeline + "echo >>two, " + last, ""},
+		{"products of a later stage", pipeline + again + again + last, ""},
+		{"removed products of a later stage", pipeline + again + "rm cases/1 out/two.side, " + last, ""},
+		{"input of an earlier stage", "run cp in/{} out/{}, run cat out/{}, echo >>in/1, add cp in/{} out/{}, reuse cat out/{}", ""},
+		{"input of a stage that has not run", "run cp in/{} out/{}, run cat out/{}, echo >>in/1, reuse cat out/{}", "in/1"},
+		{"followed folder", "run ls lib, echo >>lib/data, reuse ls lib", ""},
+		{"new file in a large folder", "mkdir d1; touch d1/{1..1001}, run ls d{}, touch d1/new, reuse ls d{}", "d1/new"},
+		{"entered folder", "run cd lib, echo >>lib/data, reuse cd lib", "lib/data"},
+		{"current folder", "run ls ., echo >>lib/data, reuse ls .", "lib/data"},
+		{"module outside", "echo >~/fit.sh; echo >~/m.sh; echo >~/m.txt, run sh ~/fit.sh, echo 1 | tee ~/m.*, reuse sh ~/fit.sh", "~/m.sh"},
+		{"other settings", "echo 'date +%N | tee out/a >out/b' >s; cp s t, run sh s, run sh t, reuse sh s", "job 2 has replaced outputs of this command, such as \"out/a\""},
+		{"accepted change", ran + "echo >>lib/data, ignore **/d*, " + last + ", " + last, ""},
+		{"edit after an accepted change", ran + "echo >>lib/data, ignore lib, " + last + ", echo >>lib/data, " + last, "lib/data"},
+		{"accepted folder", ran + "echo >>lib/data, ignore $PWD/lib/, " + last + ", " + last, ""},
+		{"accepted removal", ran + "rm -r lib, ignore $PWD, " + last + ", " + last, ""},
+		{"beside an accepted name", ran + "echo >>lib/data, ignore lib/dat, " + last, "lib/data"},
+		{"detached jobs", "detach " + one + ", detach " + two + ", " + last, ""},
+		{"edit after a detached job", "detach " + one + ", echo >>lib/data, " + last, "lib/data"},
+		{"lost ledger", ran + "rm -r ~/cache, " + last, ""},
+		{"edit without a ledger", ran + "rm -r ~/cache; echo >>lib/data, " + last, "lib/data"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newProject(t)
-			p.sh(script)
+			p.sh(stages)
 			events := strings.Split(c.events, ", ")
-			_, line, _ := strings.Cut(events[len(events)-1], " ")
-			got := p.replay(append(events, "reuse "+line, "reuse "+line))
-			for day, said := range got[len(got)-3:] { // a result that is stale stays so
-				if !strings.Contains(said, c.want) || (said == "") != (c.want == "") {
+			got := p.replay(append(events, events[len(events)-1]))
+			for day, said := range got[len(got)-2:] { // a result that is stale stays so
+				if strings.ReplaceAll(said, os.Getenv("HOME"), "~") != c.want {
 					t.Errorf("day %d: %q; want %q", day, said, c.want)
 				}
 			}
 		})
+	}
+}
+
+func TestRemovedOutputIsNamedOnce(t *testing.T) {
+	said := newProject(t).replay([]string{"echo 'echo >out/a' >s", "run sh s", "rm out/a", "reuse sh s", "reuse sh s"})
+	if !strings.Contains(said[1], `does not restore the output "out/a"`) || said[2] != "" {
+		t.Errorf("%q", said)
+	}
+}
+
+func TestCoverSelectsAllPaths(t *testing.T) {
+	paths := []string{"a[1].txt", "lib/*", "README"}
+	for i := range 3 * maxPatterns {
+		found := Cover(paths)
+		if len(found) > maxPatterns || slices.ContainsFunc(paths, func(name string) bool { return !patterns(found).match(name) }) {
+			t.Errorf("%q for %q", found, paths)
+		}
+		paths = append(paths, strconv.Itoa(i)+".log", strconv.Itoa(i/2)+"/data")
 	}
 }
 
@@ -130,7 +161,7 @@ func TestCollectorsAfterChanges(t *testing.T) {
 		t.Run(c.verb+" "+c.change, func(t *testing.T) {
 			p := newProject(t)
 			p.replay([]string{c.verb + " " + line})
-			ended := &api.Job{Created: 1, Total: 2, Succeeded: 2, State: "succeeded", Finished: time.Now().UnixNano()}
+			ended := &api.Job{Created: readLedger().visit("0").Created, Total: 2, Succeeded: 2, State: "succeeded", Finished: time.Now().UnixNano()}
 			p.replay([]string{c.change})
 			ctx, cancel := context.WithTimeout(t.Context(), c.lookTime)
 			defer cancel()
@@ -140,15 +171,5 @@ func TestCollectorsAfterChanges(t *testing.T) {
 				t.Errorf("the file counts as the output of the jobs %q", jobs)
 			}
 		})
-	}
-}
-
-func TestUnfinishedLookSaysSo(t *testing.T) {
-	newProject(t)
-	late, cancel := context.WithTimeout(t.Context(), 0)
-	defer cancel()
-	v := Arrive(late, Job{Line: "true", Here: true, Reuse: true}, nil)
-	if doubts := v.Doubts(nil); len(doubts) != 1 || !strings.Contains(doubts[0], "could not finish") {
-		t.Errorf("%q", doubts)
 	}
 }

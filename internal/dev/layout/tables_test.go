@@ -34,6 +34,7 @@ var groups = []place{
 	{pkg: "internal/base/net/...", uses: []string{"internal/base/net/...", "internal/base/sys/filelock"}},
 	{pkg: "internal/base/cron", uses: []string{"internal/base/zones"}},
 	{pkg: "internal/base/zones/...", uses: []string{"internal/base/zones"}},
+	{pkg: "internal/base/lookahead"},
 	{pkg: "internal/base/userpackage"},
 	{pkg: "internal/wire/bulk", uses: []string{"api"}},
 	{pkg: "internal/run/overlay", uses: []string{"scheduler", "internal/chunk", "internal/base/sys/budget"}},

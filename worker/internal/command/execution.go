@@ -46,6 +46,7 @@ type execution struct {
 	home    string         // the private HOME, without here
 	folders inputFolders   // of the site, in the allocation of its job
 	mark    *os.File       // of here, until the command has started
+	line    *os.File       // see here.ClaimLine
 	// The packages in the worker's home folder, from userPythons and userLibraries.
 	pythons, libraries []string
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.

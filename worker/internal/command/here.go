@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"syscall"
 	"time"
@@ -22,7 +23,7 @@ const (
 	// lockWait is the time for which an attempt waits for the end of an earlier one. The task then goes back to the
 	// farm, which shows it as a problem if that keeps happening.
 	lockWait = 10 * time.Second
-	// lockPause is the time between two tries.
+	// lockPause is the mean time between two tries. It varies, so that two jobs do not meet again and again.
 	lockPause = 50 * time.Millisecond
 )
 
@@ -54,41 +55,49 @@ func (x *execution) elsewhere(err error) error {
 	return runner.Elsewhere(fmt.Errorf("worker %s cannot use the folder %s: %w", x.cfg.Worker, x.here.Folder.Path, err))
 }
 
-// claim waits until no other attempt for the same input runs, and locks that input.
+// claim waits until no other attempt for the same input runs, nor another job's attempt with the same line, and locks that input.
 func (x *execution) claim() error {
 	a := &x.attempt
 	for end := time.Now().Add(lockWait); ; {
 		err := here.Claim(x.mark, here.Attempt{Input: a.Work.First, Order: a.Assign.Order, Number: a.Number})
+		if err == nil {
+			x.line, err = here.ClaimLine(x.here, a.Work)
+		}
 		switch {
 		case err == nil:
 			return nil
 		case errors.Is(err, here.ErrSuperseded), errors.Is(err, here.ErrPosition): // the farm ignores the report of an old attempt
 			return fail(outcome.FailureOf(outcome.Invalid, err, true))
-		case !errors.Is(err, here.ErrBusy):
+		case !errors.Is(err, here.ErrBusy) && !errors.Is(err, here.ErrOtherJob):
 			return x.elsewhere(err)
 		case time.Now().After(end):
 			return runner.Passing(err)
 		}
 		select {
-		case <-time.After(lockPause):
+		case <-time.After(lockPause/2 + rand.N(lockPause)):
 		case <-x.ctx.Done():
 			return context.Cause(x.ctx)
 		}
 	}
 }
 
-// closeMark closes the worker's copy of the mark, so that a worker that freezes keeps no lock.
+// closeMark releases the locks that the worker holds for the attempt.
 func (x *execution) closeMark() {
-	if x.mark != nil {
-		_ = x.mark.Close() // see here.Claim for an error of its write
-		x.mark = nil
+	closeLocked(&x.mark)
+	closeLocked(&x.line)
+}
+
+func closeLocked(f **os.File) {
+	if *f != nil {
+		_ = (*f).Close() // see here.Claim for an error of its write
+		*f = nil
 	}
 }
 
 // startHere starts a command in the folder of its client. If the sandbox would keep it from creating files there, the
 // owner of the worker does without the sandbox.
 func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
-	defer x.closeMark()
+	defer closeLocked(&x.mark) // a worker that freezes must not keep the input from other workers
 	if err := x.claim(); err != nil {
 		return nil, err
 	}

@@ -15,20 +15,33 @@ import (
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/base/lookahead"
 	"farm/internal/command/argv"
 	"farm/internal/command/named"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
-// warnOfOverwriting warns if a job with --here and another job of its folder can overwrite each other's files.
-func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connection, o *jobOptions) {
-	folder, err := os.Getwd()
-	if !o.Here || err != nil {
-		return
+// joinRunning gives a command with --here and without --id the ID of the running job that it repeats. It returns the inputs, some
+// of which it may have read.
+func (a *actions) joinRunning(ctx context.Context, conn *connect.Connection, o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) (iter.Seq2[json.RawMessage, error], error) {
+	if !o.Here || o.ID != "" {
+		return inputs, nil
 	}
-	a.farm.WarnOfRunning(ctx, conn.Client, folder, o.ID)
-	if o.ID == "" {
+	ahead := lookahead.Of(inputs)
+	run := conn.Map(o.Map, ahead.Peek)
+	o.newID = run.ID
+	err := run.Check(ctx)
+	if run.ID != o.newID {
+		o.ID = run.ID
+		a.io.Message("job %s with the same command and inputs is unfinished, so this command continues it", o.ID)
+	}
+	return ahead.All, err
+}
+
+// warnOfOverwriting warns if a job with --here continues, and can overwrite the files of a later job.
+func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+	if !o.Here || o.ID == "" {
 		return
 	}
 	if j, err := conn.JobHandle(o.ID).Get(ctx); err == nil {
@@ -36,9 +49,9 @@ func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connectio
 	}
 }
 
-// withOwnFiles returns a context that tells a job of the files of --in, --out and --ignore-changes. out can be nil.
+// withOwnFiles returns a context that tells a job of the files of --in and --out. out can be nil.
 func (o *jobOptions) withOwnFiles(ctx context.Context, out *datafile.Output) context.Context {
-	files := named.ClientFiles{Inputs: o.inputs.Paths, Ignored: o.ignored}
+	files := named.ClientFiles{Inputs: o.inputs.Paths}
 	if out != nil {
 		files.Results = []string{o.out, out.Name()}
 	}

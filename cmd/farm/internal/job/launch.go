@@ -61,6 +61,9 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 	}
+	if in.Lines, err = a.joinRunning(ctx, conn, o, in.Lines); err != nil {
+		return err
+	}
 	if err := o.labelAllocations(ctx, conn); err != nil {
 		return err
 	}
@@ -94,7 +97,9 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 
 // prepare returns the map, and compares its inputs with an existing job if possible.
 func (o *jobOptions) prepare(ctx context.Context, conn *connect.Connection, inputs iter.Seq2[json.RawMessage, error], total int64) (*tasks.MapRun, error) {
-	run := conn.Map(o.Map, inputs)
+	spec := o.Map
+	spec.ID = cmp.Or(o.ID, o.newID)
+	run := conn.Map(spec, inputs)
 	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
 		return run, nil
 	}

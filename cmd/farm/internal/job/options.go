@@ -42,7 +42,7 @@ type jobOptions struct {
 	stopReading func() // ends a read of the inputs that waits for a pipe
 	endedEarly  bool   // the map has not come to its end, so it has decided itself what becomes of the job
 
-	ignored []string // values of --ignore-changes
+	newID string // without --id: the ID for a new job, if joinRunning has chosen one
 
 	addr   string
 	detach bool

@@ -17,7 +17,7 @@ import (
 func reuseFlag(to *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "reuse", Usage: "run only the inputs whose command or program, arguments, environment or files have changed, " +
 		"including the files that a command line names. The other inputs get the results and files of your kept tasks that have succeeded. " +
-		"With --here, farm warns of other changed files in the folder", Destination: to}
+		"With --here, farm stops if another file in the folder has changed", Destination: to}
 }
 
 // reuseText says how many inputs of a job have got an earlier result.

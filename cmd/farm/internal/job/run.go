@@ -56,8 +56,8 @@ func (a *actions) runCommand() *cli.Command {
 			"Workers that you start yourself need --allow commands, and tokens need that right. docs/commands.md describes the environment, the limits and --here.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied. With --slurm, each command has the environment of a batch script", Destination: &o.Here},
-			cmdline.RepeatedFlag("ignore-changes", "with --here: do not warn that reused results may be stale if the file or folder `PATH` has changed, "+
-				"because the command does not read it. Files on the command line still count; may be repeated", &o.ignored),
+			cmdline.RepeatedFlag("ignore-changes", "with --reuse, or for a job that continues: accept the changes of the files and folders that match `PATTERN`, "+
+				"as in notes.md or '**/*.log', because the command does not read them. With --reuse, files on the command line still count; may be repeated", &o.IgnoreChanges),
 			&cli.BoolFlag{Name: "no-sandbox", Destination: &o.noSandbox, Usage: "run the commands without the sandbox on the workers that this command starts, " +
 				"for example to use containers with --slurm or --ssh. The commands then reach all files, tokens and keys of your account"},
 			work.ShellFlag(&o.Shell),
@@ -114,10 +114,8 @@ func (o *runOptions) validate() (err error) {
 		return cmdline.UsageErrorf("run: %v", here.ErrSpeculation)
 	case o.Here && (o.outDir != "" || o.KeepFiles):
 		return cmdline.UsageErrorf("run: with --here the files stay where the command writes them, so leave out --out-dir and --keep-files")
-	case len(o.ignored) > 0 && !o.Here:
-		return cmdline.UsageErrorf("run: --ignore-changes is only for --here")
-	case slices.Contains(o.ignored, ""):
-		return cmdline.UsageErrorf("run: --ignore-changes needs the path of a file or folder")
+	case slices.Contains(o.IgnoreChanges, ""):
+		return cmdline.UsageErrorf("run: --ignore-changes needs a path or a pattern")
 	case o.tag && o.detach:
 		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
 	}

@@ -50,6 +50,8 @@ type Map struct {
 	StopAfter   int
 	Speculate   *bool
 
+	IgnoreChanges []string
+
 	// BeginFold gives the variables of the fold their initial values, unless the job has begun before. source is the cell
 	// of the fold. The job itself waits for that task. isNew reports that the job of a fold does not exist.
 	BeginFold func(ctx context.Context, source string) (isNew bool, err error)

@@ -71,6 +71,9 @@ func (b *batcher) readInputs(ctx context.Context) (_ *describe.Feed, stop func()
 	if b.plan.Listed != nil {
 		return describe.NewFeed(ctx, b.plan.Listed.All)
 	}
+	if b.ahead != nil { // the inputs of a command need no conversion
+		return describe.NewFeed(ctx, b.ahead.All)
+	}
 	return b.plan.ReadInputs(ctx)
 }
 

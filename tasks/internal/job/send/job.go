@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/lookahead"
 	"farm/internal/command/named"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
@@ -55,6 +57,9 @@ type Job struct {
 	knownInputs  atomic.Uint64     // number of the inputs that have succeeded among earlier
 	replaced     string            // see named.Visit.Replaced
 
+	donors []record.Job                         // see findDonors
+	ahead  *lookahead.Sequence[json.RawMessage] // has the inputs if checkChanges has read them
+
 	folderDoubts []string // LeaveFolder sets them
 
 	unfollowed firstNames  // with Map.Supplied: paths that the commands name, and words whose values only a run can tell
@@ -68,11 +73,13 @@ func NewJob(farm record.Farm, plan *check.Plan) *Job { return &Job{farm: farm, p
 // Open begins the fold, creates or finds the job, and sets its limits. It resumes a cancelled job.
 func (j *Job) Open(ctx context.Context) error {
 	j.run = rand.Text()
+	if err := j.Arrive(ctx); err != nil {
+		return err
+	}
 	newFold, err := j.plan.BeginFold(ctx, j.plan.Source)
 	if err != nil {
 		return err
 	}
-	j.arrive(ctx)
 	if err := j.open(ctx); err != nil {
 		return err
 	}

@@ -66,7 +66,8 @@ func (j *Job) prepareReuse() {
 // namedJob describes the map for package named. The line of a map without a command only tells it from other maps.
 func (j *Job) namedJob() named.Job {
 	p := j.plan
-	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit}
+	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit,
+		Ignored: p.IgnoreChanges}
 	if p.Here { // a continued job has the same variables
 		job.Env = here.Environment()
 	}
@@ -168,7 +169,7 @@ func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
 		}
 	}
 	if !p.Here { // they travel, so the farm compares them
-		b.visit.Follow(declared...)
+		b.visit.FollowInputs(declared...)
 		declared = nil
 	}
 	if b.finder.Describe(ctx, msg, line, declared) != nil {
@@ -183,41 +184,42 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 	if j.finder == nil || j.opened.Done == 0 {
 		return nil
 	}
-	change, err := j.findChange(ctx)
-	if change != "" { // another input can have written that file
+	paths, err := j.findChanges(ctx)
+	if len(paths) > 0 { // another input can have written that file
 		if err := j.recordUses(ctx); err != nil {
 			return err
 		}
-		change, err = j.findChange(ctx)
+		paths, err = j.findChanges(ctx)
 	}
 	switch {
-	case change == "":
+	case len(paths) == 0:
 		return err
 	case j.plan.Here:
-		return fmt.Errorf("%w; with --reuse, that job runs only the inputs whose files have changed", conflictWith(j.opened, "%s", change))
+		return cannotContinue(j.opened, paths)
 	}
-	j.change = change + ", which keeps its result"
+	j.change = fmt.Sprintf("%s since job %s began, which keeps its results", whatHasChanged(paths), j.plan.ID)
 	return nil
 }
 
-// findChange returns a sentence about the first file that has changed since an input has succeeded, or "".
-func (j *Job) findChange(ctx context.Context) (string, error) {
+// findChanges returns the sorted paths of the named files that have changed since their inputs have succeeded.
+func (j *Job) findChanges(ctx context.Context) ([]string, error) {
+	changed := map[string]bool{}
 	for task, err := range j.lastTasks(ctx) {
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		if task.State != record.Succeeded {
 			continue
 		}
-		path, err := j.finder.Changed(ctx, task.Task, j.opened.Inputs == 1 && j.opened.State != "open")
+		paths, err := j.finder.Changed(ctx, task.Task, j.opened.Inputs == 1 && j.opened.State != "open")
 		if err != nil {
-			return "", conn.ContextError(ctx)
+			return nil, conn.ContextError(ctx)
 		}
-		if path != "" {
-			return fmt.Sprintf("%q has changed since job %s has run %s", path, j.plan.ID, text.Input(task.position)), nil
+		for _, path := range paths {
+			changed[path] = true
 		}
 	}
-	return "", nil
+	return slices.Sorted(maps.Keys(changed)), nil
 }
 
 func (j *Job) recordUses(ctx context.Context) error {

@@ -2,29 +2,51 @@ package send
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 
 	"farm/api"
+	"farm/internal/base/lookahead"
 	"farm/internal/command/named"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
 
-// arrive looks through the current folder before the job runs, if that folder matters.
-func (j *Job) arrive(ctx context.Context) {
+// Arrive looks through the current folder before the job runs, if that folder matters. It returns ErrConflict if a result that the
+// map would get can be stale.
+func (j *Job) Arrive(ctx context.Context) (err error) {
 	if j.plan.Supplied != nil { // a server must not look at its own files for a caller
-		return
+		return nil
 	}
-	j.visit = named.Arrive(ctx, j.namedJob(), func(id string) *api.Job {
+	if j.donors, err = j.findDonors(ctx); err != nil {
+		return err
+	}
+	described := j.namedJob()
+	for _, job := range j.donors {
+		described.Earlier = append(described.Earlier, job.Job)
+	}
+	j.visit = named.Arrive(ctx, described, func(id string) *api.Job {
 		job, _ := j.farm.Job(ctx, id) // the outputs of an unknown job count as changes by the user
 		return job.Job
 	})
 	j.visit.Follow(slices.Collect(maps.Values(j.plan.Shared))...)
+	if ctx.Err() != nil { // the look is incomplete
+		return conn.ContextError(ctx)
+	}
+	return j.checkChanges(ctx)
+}
+
+// peekInputs returns the inputs for a look before their submission.
+func (j *Job) peekInputs() iter.Seq2[json.RawMessage, error] {
+	if j.plan.Listed != nil {
+		return j.plan.Listed.All
+	}
+	j.ahead = lookahead.Of(j.plan.Inputs)
+	return j.ahead.Peek
 }
 
 // recall finds out what earlier jobs have done to the outputs of a command that asks for their results.
@@ -109,17 +131,13 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 	if err == nil && hasFolders && job.Done > 0 { // without the record, the inputs run again
 		j.finder.Finish(ctx, ranAll(job))
 	}
-	var origins map[string]int64
-	if err == nil && j.plan.Here {
-		origins, err = j.originsOf(ctx, job)
+	if err != nil || j.visit == nil {
+		return
 	}
-	switch {
-	case err == nil && j.visit != nil:
-		j.folderDoubts = j.visit.Leave(ctx, job.Job, origins)
-		j.doubtAppending(job)
-	case err != nil && j.plan.Reuse:
-		j.folderDoubts = []string{"farm cannot tell which files have changed since the earlier runs: " + err.Error()}
+	if note := j.visit.Leave(ctx, job.Job, job.Reused > 0 || j.opened.Done > 0); note != "" {
+		j.folderDoubts = append(j.folderDoubts, note)
 	}
+	j.doubtAppending(job)
 }
 
 // doubtAppending records a doubt if a new job with Reuse adds rows to a file that can have them already.
@@ -136,37 +154,4 @@ func (j *Job) doubtAppending(job record.Job) {
 		j.folderDoubts = append(j.folderDoubts, fmt.Sprintf("warning: %.200q can have the output of an input twice, because this job adds to "+
 			"its old content; to rebuild the file, remove it and repeat the command", path))
 	}
-}
-
-// originsOf returns the jobs that have computed the results which the map has taken over, as named.Visit.Leave needs them.
-func (j *Job) originsOf(ctx context.Context, job record.Job) (map[string]int64, error) {
-	origins := map[string]int64{}
-	if j.opened.Done > 0 {
-		origins[job.Id] = j.opened.Finished
-	}
-	if job.Reused == 0 {
-		return origins, nil
-	}
-	for t, err := range j.keptTasks(ctx, job.Id) {
-		if err != nil {
-			return nil, err
-		}
-		if t.ReusedFrom != "" {
-			j.addOrigin(ctx, origins, t.ReusedFrom)
-		}
-	}
-	return origins, nil
-}
-
-// addOrigin adds the job of a task, with the time of its end. Both can have expired.
-func (j *Job) addOrigin(ctx context.Context, origins map[string]int64, task string) {
-	id := task[:max(strings.LastIndex(task, "."), 0)] // see record.TaskID
-	if _, known := origins[id]; known {
-		return
-	}
-	if t, err := j.farm.TaskWithInputs(ctx, task); err == nil { // a retry has another form of ID
-		id = t.Job
-	}
-	job, _ := j.farm.Job(ctx, id) // the ledger knows most jobs
-	origins[id] = job.GetFinished()
 }

@@ -3,9 +3,9 @@ package send
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 
 	"farm/api"
@@ -28,7 +28,11 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 	if !j.plan.Here || !j.plan.Reuse {
 		return nil, fmt.Errorf("%w: a preview needs Here and Reuse", conn.ErrInvalid)
 	}
-	j.arrive(ctx)
+	if err := j.Arrive(ctx); errors.Is(err, conn.ErrConflict) {
+		j.folderDoubts = []string{"the job would stop: " + err.Error()}
+	} else if err != nil {
+		return nil, err
+	}
 	j.prepareReuse()
 	if err := j.recall(ctx); err != nil {
 		return nil, err
@@ -41,15 +45,12 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 	if err != nil {
 		return nil, err
 	}
-	b, origins := j.newBatcher(progress), map[string]int64{}
+	b := j.newBatcher(progress)
 	inputs, stop := b.readInputs(ctx)
 	defer stop()
 	for ; ; b.nextBatch() {
 		input, err := inputs.Next(ctx, nil)
 		if input == nil || err != nil {
-			if len(origins) > 0 {
-				j.folderDoubts = j.visit.Doubts(origins)
-			}
 			return sentences, err
 		}
 		b.extendBatch(input)
@@ -65,7 +66,6 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 			}
 		}
 		if reason == "" {
-			j.addOrigin(ctx, origins, cmp.Or(t.ReusedFrom, t.Id))
 			continue
 		}
 		line, _ := j.plan.Template.Preview(input, int64(b.first)+1) // request has checked it
@@ -75,33 +75,15 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 
 // jobsOfCommand returns the client's jobs with the same command in the current folder, by their IDs.
 func (j *Job) jobsOfCommand(ctx context.Context) (map[string]record.Job, error) {
-	folder, err := os.Getwd()
-	if err != nil {
-		return nil, conn.Invalid(err)
-	}
-	token, err := j.ownToken(ctx)
-	if err != nil {
-		return nil, err
-	}
 	jobs := map[string]record.Job{}
-	for cursor, more := "", true; more; more = cursor != "" {
-		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{Cursor: cursor}}}, false)
+	for _, listed := range j.donors {
+		job, err := j.farm.Job(ctx, listed.Id) // the list lacks the variables
 		if err != nil {
 			return nil, err
 		}
-		for _, listed := range r.GetJobs().GetJobs() {
-			if listed.By != token || listed.Spec.GetHere().GetFolder().GetPath() != folder {
-				continue
-			}
-			job, err := j.farm.Job(ctx, listed.Id) // the list shortens the command
-			if err != nil {
-				return nil, err
-			}
-			if slices.Equal(job.Spec.GetArgv(), j.plan.Spec.Argv) {
-				jobs[job.Id] = job
-			}
+		if slices.Equal(job.Spec.GetArgv(), j.plan.Spec.Argv) {
+			jobs[job.Id] = job
 		}
-		cursor = r.GetJobs().GetNext()
 	}
 	return jobs, nil
 }

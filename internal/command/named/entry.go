@@ -1,0 +1,161 @@
+package named
+
+import (
+	"hash/crc64"
+	"io"
+	"os"
+	"slices"
+	"syscall"
+)
+
+// entry is what a ledger knows about a file.
+type entry struct {
+	Stamp, Size int64  // time of the last change of the inode, and size; Stamp is 0 after a removal
+	Sum         uint64 // hash of the content
+	Past        []pastContent
+
+	Seen     int64     // when the file has first appeared; 0 if it can have been there before the first look
+	Handmade bool      // it has appeared while no job ran
+	Maker    commandID // otherwise the programs of that job
+	Script   bool      // a command runs it
+
+	Printer commandID // command whose client writes its results or messages there
+	Printed int64     // time until which that client can do so
+	Log     bool      // it gets the messages
+
+	// The last change.
+	Changed int64
+	Job     string    // empty if no job ran
+	Command commandID // of the job or client that has made it; 0 for the user
+	Grown   bool      // it has only appended
+	Reset   int64     // time of the last change that can have removed what jobs have appended
+
+	Owners    []commandID // commands that have written it
+	Followers []commandID // commands that name it
+	Readers   []commandID // commands for which it is an input, or a file of only some inputs
+}
+
+// pastContent is an earlier content of a file.
+type pastContent struct {
+	Sum   uint64
+	Until int64
+}
+
+// Special values of a hash.
+const (
+	unknownSum = iota // differs from all contents, also from itself
+	absentSum
+)
+
+// maxPast is the number of earlier contents in an entry.
+const maxPast = 8
+
+// describes reports whether a file is as the entry has it. The entry can be nil.
+func (e *entry) describes(info os.FileInfo) bool {
+	_, stamp := identify(info)
+	return e != nil && e.Stamp == stamp && e.Size == info.Size()
+}
+
+// since returns the earlier contents that the file has had after a time.
+func (e *entry) since(at int64) []pastContent {
+	if i := slices.IndexFunc(e.Past, func(p pastContent) bool { return p.Until > at }); i >= 0 {
+		return e.Past[i:]
+	}
+	return nil
+}
+
+func (e *entry) existedAt(at int64) bool {
+	past := e.since(at)
+	return e.Seen <= at && (len(past) == 0 || past[0].Sum != absentSum)
+}
+
+// isUnchanged reports whether the file has had its present content at a time, and from then on until an end, which can be 0.
+func (e *entry) isUnchanged(from, until int64) bool {
+	for _, past := range e.since(from) {
+		if past.Sum != e.Sum || past.Sum == unknownSum {
+			return false
+		}
+		if past.Until > until {
+			return true
+		}
+	}
+	return e.Changed <= from || len(e.since(from)) > 0
+}
+
+// version is the state of a file after a change.
+type version struct {
+	sum         uint64
+	stamp, size int64
+	grown       bool
+}
+
+func (e *entry) change(to version, at int64, by visitRecord) {
+	if last := len(e.Past) - 1; last >= 0 && e.Past[last].Sum == e.Sum {
+		e.Past[last].Until = at
+	} else if e.Changed != 0 {
+		e.Past = append(e.Past, pastContent{Sum: e.Sum, Until: at})
+	}
+	if len(e.Past) > maxPast {
+		e.Past = e.Past[1:]
+		e.Past[0].Sum = unknownSum // it now stands for all earlier ones too
+	}
+	if to.stamp == 0 || to.size < e.Size {
+		e.Reset = at
+	}
+	e.Stamp, e.Size, e.Sum, e.Grown = to.stamp, to.size, to.sum, to.grown
+	e.Changed, e.Job, e.Command = at, by.Job, by.Command
+	if by.Command != 0 {
+		e.Owners = with(e.Owners, by.Command)
+	}
+}
+
+// with returns a list that ends with a command, and has at most maxCommands elements.
+func with(list []commandID, c commandID) []commandID {
+	list = append(slices.DeleteFunc(list, func(other commandID) bool { return other == c }), c)
+	return list[max(len(list)-maxCommands, 0):]
+}
+
+// A new time is no change if the content is the same, as after "git checkout". So each look reads some files that it does not
+// know yet, and the known ones that have a new time. For all other files, a new time counts as a new content.
+const (
+	maxReadFile = 4 << 20  // size of a file
+	maxReadNew  = 16 << 20 // bytes of the files without a hash, for each look
+	maxReadOld  = 64 << 20 // bytes of the others
+	openCost    = 16 << 10 // number of bytes for which the opening of a file counts
+)
+
+// contentReader hashes files within the limits of one look.
+type contentReader struct {
+	newBytes, oldBytes int64 // remaining
+	buffer             []byte
+}
+
+func newContentReader() *contentReader {
+	return &contentReader{newBytes: maxReadNew, oldBytes: maxReadOld, buffer: make([]byte, openCost)}
+}
+
+// read returns the hash of a file, and reports whether the file has only grown since its entry.
+func (r *contentReader) read(name string, info os.FileInfo, old *entry) (sum uint64, grown bool) {
+	remaining, isLonger := &r.newBytes, info.Size() > old.Size
+	if old.Sum != unknownSum {
+		remaining = &r.oldBytes
+	}
+	if info.Size() > maxReadFile || *remaining <= 0 {
+		return unknownSum, isLonger
+	}
+	*remaining -= info.Size() + openCost
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
+	if err != nil {
+		return unknownSum, isLonger
+	}
+	defer f.Close()
+	hash := crc64.New(crc64.MakeTable(crc64.ECMA))
+	_, _ = io.WriteString(hash, "file") // an empty file must not get a special value; a hash has no errors
+	start, _ := io.CopyBuffer(hash, io.LimitReader(f, min(old.Size, info.Size())), r.buffer)
+	hasOldStart := old.Sum <= absentSum || hash.Sum64() == old.Sum
+	rest, _ := io.CopyBuffer(hash, io.LimitReader(f, info.Size()-start), r.buffer)
+	if start+rest != info.Size() { // this covers the errors
+		return unknownSum, isLonger
+	}
+	return hash.Sum64(), isLonger && hasOldStart
+}

@@ -1,0 +1,71 @@
+package named
+
+import (
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"farm/internal/command/shell"
+)
+
+// interpreters run the file of their first argument. The script of any other program counts as data, whose change stops a job.
+var interpreters = []string{"sh", "bash", "dash", "ksh", "zsh", "python", "pypy", "Rscript", "julia", "perl", "ruby", "node", "lua", "awk", "gawk"}
+
+// scriptsIn returns the paths of the programs and scripts that a line runs, unless it leaves them to the search path.
+func scriptsIn(words shell.Words) (paths []string) {
+	awaitsScript := false
+	for i, w := range words.Known {
+		isOption := strings.HasPrefix(w.Text, "-")
+		if isOption || (w.Use != shell.Command && w.Use != shell.Argument) {
+			continue
+		}
+		name := w.Text
+		if awaitsScript && words.Known[i-1].Text == "-m" {
+			name = strings.ReplaceAll(name, ".", "/") + ".py"
+		}
+		for _, folder := range w.Folders {
+			file := shell.Join(folder, name)
+			isCommand := w.Use == shell.Command && strings.Contains(name, "/")
+			isWrapped := strings.HasPrefix(name, "./") && isExecutable(file) // as after nice
+			if isCommand || isWrapped || (awaitsScript && w.Use == shell.Argument) {
+				paths = append(paths, tidy(file))
+			}
+		}
+		awaitsScript = slices.Contains(interpreters, strings.TrimRight(path.Base(w.Text), "0123456789."))
+	}
+	return paths
+}
+
+func isExecutable(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+}
+
+// programsIn returns a hash of the programs and scripts of a line. It stays the same when the user changes an option.
+func programsIn(words shell.Words) commandID {
+	programs := scriptsIn(words)
+	for _, w := range words.Known {
+		if len(programs) == 0 && w.Use == shell.Command {
+			return hashCommand(w.Text)
+		}
+	}
+	return hashCommand(strings.Join(programs, "\x00"))
+}
+
+// modulesOf returns patterns for the files that the scripts of a job can import although no look through its folder finds them:
+// those with the same extension beside a script that lies outside that folder, and does not travel.
+func modulesOf(job Job, words shell.Words) (found []string) {
+	for _, script := range scriptsIn(words) {
+		staysOutside := path.IsAbs(script) || (job.Here && strings.HasPrefix(script, "../"))
+		if extension := path.Ext(script); staysOutside && extension != "" && exists(script) {
+			found = append(found, path.Join(path.Dir(script), "*"+extension))
+		}
+	}
+	return found
+}
+
+// Watched reports whether Visit.Changes can find anything for a job.
+func Watched(job Job) bool {
+	return job.Here || len(modulesOf(job, shell.ReadWords(job.Line, variablesOf(job)))) > 0
+}

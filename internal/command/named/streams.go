@@ -1,0 +1,52 @@
+package named
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// pathsOf returns the paths under which a look has found the file of a stream.
+func (s *survey) pathsOf(stream *os.File) (paths []string) {
+	own, err := stream.Stat()
+	if err != nil || !own.Mode().IsRegular() {
+		return nil
+	}
+	for name, info := range s.files {
+		if os.SameFile(own, info) {
+			paths = append(paths, name)
+		}
+	}
+	return paths
+}
+
+// pipedFiles returns the files that the other commands of this process's pipeline write, as in "farm run … | tee out". It
+// follows the pipe of a stream from process to process. It finds nothing on systems without /proc.
+func pipedFiles(stream *os.File) (paths []string) {
+	first, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(stream.Fd()))) // a closed stream leads nowhere
+	if !strings.HasPrefix(first, "pipe:") {
+		return nil
+	}
+	readers := map[string]string{} // folders of descriptors, by their standard input
+	processes, _ := os.ReadDir("/proc")
+	for _, p := range processes {
+		folder := filepath.Join("/proc", p.Name(), "fd")
+		if input, err := os.Readlink(folder + "/0"); err == nil {
+			readers[input] = folder
+		}
+	}
+	for pipe := first; strings.HasPrefix(pipe, "pipe:") && readers[pipe] != ""; {
+		folder := readers[pipe]
+		delete(readers, pipe)
+		descriptors, _ := os.ReadDir(folder) // the process may have ended
+		for _, d := range descriptors {
+			target, _ := os.Readlink(filepath.Join(folder, d.Name()))
+			if info, err := d.Info(); err == nil && info.Mode()&0o200 != 0 && filepath.IsAbs(target) {
+				paths = append(paths, target)
+			}
+		}
+		pipe, _ = os.Readlink(folder + "/1")
+	}
+	return paths
+}

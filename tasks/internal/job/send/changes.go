@@ -1,0 +1,303 @@
+package send
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/base/lookahead"
+	"farm/internal/command/argv"
+	"farm/internal/command/here"
+	"farm/internal/command/named"
+	"farm/tasks/internal/conn"
+	"farm/tasks/internal/job/record"
+)
+
+// A map stops before it opens its job if it would reuse or keep a result, and a file has changed that the run can have read.
+// Package named has the rule for the files. This file finds the results.
+//
+// Most maps are done at once, because nothing has changed since any earlier job of their command. The others read their inputs
+// in advance, because a change matters only for a result that they would really get: after an edit of both a script and its
+// module, all inputs run again anyway.
+
+// checkChanges returns ErrConflict for such a change.
+func (j *Job) checkChanges(ctx context.Context) error {
+	if err := j.recordContinuedTasks(ctx); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(j.donors, func(job record.Job) bool { return len(j.visit.Changes(job.Job, job.Id)) > 0 }) {
+		return nil
+	}
+	wanted, err := j.describeInputs(ctx)
+	if err != nil {
+		return err
+	}
+	var changed []string
+	for _, job := range j.donors {
+		if job.Id == j.plan.ID {
+			if paths := j.visit.Changes(job.Job, job.Id); len(paths) > 0 {
+				return cannotContinue(job, paths)
+			}
+			continue
+		}
+		origins, err := j.originsIn(ctx, job, wanted)
+		if err != nil {
+			return err
+		}
+		for _, origin := range origins {
+			changed = append(changed, j.visit.Changes(job.Job, origin)...)
+		}
+	}
+	if len(changed) > 0 {
+		return cannotReuse(slices.Compact(slices.Sorted(slices.Values(changed))))
+	}
+	return nil
+}
+
+// findDonors returns the jobs whose results the map can get, the newest first. Its own job precedes them.
+func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
+	if j.plan.Here {
+		own, err := j.farm.Job(ctx, j.plan.ID)
+		switch {
+		case errors.Is(err, conn.ErrNotFound):
+		case err != nil:
+			return nil, err
+		case !slices.Equal(own.Spec.GetArgv(), j.plan.Spec.Argv) || own.Spec.GetHere() == nil: // open reports the conflict
+			return nil, nil
+		case ranAll(own):
+			return []record.Job{own}, nil
+		case own.Done > 0 || own.Succeeded+own.Failed < own.Total:
+			donors = append(donors, own)
+		}
+	}
+	if !j.plan.Reuse || j.plan.Template == nil || !named.Watched(j.namedJob()) {
+		return donors, nil
+	}
+	others, err := j.similarJobs(ctx, "")
+	return append(donors, slices.DeleteFunc(others, func(job record.Job) bool { return job.Id == j.plan.ID })...), err
+}
+
+// similarJobs returns the client's jobs in a state that have the same place and the same fixed words as the map, the newest
+// first. Their command lines can spell the placeholders differently. An empty state selects all.
+func (j *Job) similarJobs(ctx context.Context, state string) (jobs []record.Job, err error) {
+	var folder, token string
+	if j.plan.Here {
+		if folder, err = os.Getwd(); err != nil {
+			return nil, conn.Invalid(err)
+		}
+	}
+	own := fixedWords(j.plan.Spec.Argv)
+	for cursor, more := "", true; more; more = cursor != "" {
+		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{State: state, Cursor: cursor, Limit: jobsPerPage}}}, false)
+		if err != nil {
+			return nil, err
+		}
+		cursor = r.GetJobs().GetNext()
+		for _, listed := range r.GetJobs().GetJobs() {
+			job, line := record.JobOf(listed), listed.Spec.GetArgv()
+			if len(line) == 0 || listed.Spec.GetHere().GetFolder().GetPath() != folder {
+				continue
+			}
+			if strings.HasSuffix(line[len(line)-1], "...") { // the list shortens a long command
+				if job, err = j.farm.Job(ctx, listed.Id); err != nil && !errors.Is(err, conn.ErrNotFound) {
+					return nil, err
+				}
+			}
+			if slices.Equal(fixedWords(job.GetSpec().GetArgv()), own) {
+				jobs = append(jobs, job)
+			}
+		}
+	}
+	if len(jobs) > 0 {
+		token, err = j.ownToken(ctx)
+	}
+	return slices.DeleteFunc(jobs, func(job record.Job) bool { return job.By != token }), err
+}
+
+// jobsPerPage is the greatest page of a list of jobs.
+const jobsPerPage = 1000
+
+// fixedWords returns the words of a command line that have no placeholder.
+func fixedWords(line []string) []string {
+	return slices.DeleteFunc(strings.Fields(strings.Join(line, " ")), func(word string) bool { return strings.Contains(word, "{") })
+}
+
+// recordContinuedTasks tells the visit of the files that the map's existing job has used.
+func (j *Job) recordContinuedTasks(ctx context.Context) error {
+	if len(j.donors) == 0 || j.donors[0].Id != j.plan.ID {
+		return nil
+	}
+	for t, err := range j.keptTasks(ctx, j.plan.ID) {
+		if err != nil {
+			return err
+		}
+		if isRunning := t.State == "running"; isRunning || t.State == record.Succeeded {
+			j.visit.RecordUse(t, isRunning)
+		}
+	}
+	return nil
+}
+
+// workKey is a hash of an input and of the states of its named files.
+type workKey [sha256.Size]byte
+
+func keyOf(input []byte, files []*api.NamedFile, state func(i int) uint64) workKey {
+	b := slices.Clone(input)
+	for i, file := range files {
+		b = fmt.Appendf(b, " %d %d", state(i), file.Content)
+	}
+	return sha256.Sum256(b)
+}
+
+// wantedResults describes the results for which a map would ask.
+type wantedResults struct {
+	counts  map[workKey]int // the number of inputs that have none yet
+	any     bool            // the map has more inputs than it can read in advance, so each result counts
+	onlyJob string          // see api.Submit.ReuseJob
+}
+
+// describeInputs describes all inputs as for their submission, which also tells the visit of their named files.
+func (j *Job) describeInputs(ctx context.Context) (*wantedResults, error) {
+	trial := &Job{farm: j.farm, plan: j.plan, visit: j.visit}
+	trial.prepareReuse()
+	if err := trial.recall(ctx); err != nil {
+		return nil, err
+	}
+	b, wanted := trial.newBatcher(&Progress{}), &wantedResults{counts: map[workKey]int{}}
+	for input, err := range j.peekInputs() {
+		if errors.Is(err, lookahead.ErrTooLong) {
+			wanted.any = true
+			break
+		}
+		if err != nil { // the map ends there too, and reports it
+			break
+		}
+		b.extendBatch(input)
+		msg, err := b.request(ctx, false)
+		if err != nil {
+			break
+		}
+		files := msg.Work.Named
+		wanted.counts[keyOf(input, files, func(i int) uint64 { return files[i].State })]++
+		wanted.onlyJob = msg.ReuseJob
+		b.nextBatch()
+	}
+	if ctx.Err() != nil {
+		return nil, conn.ContextError(ctx)
+	}
+	return wanted, nil
+}
+
+// originsIn takes the results of a job out of the wanted ones, and returns the jobs that have computed them.
+func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResults) ([]string, error) {
+	if (len(wanted.counts) == 0 && !wanted.any) || cmp.Or(wanted.onlyJob, job.Id) != job.Id {
+		return nil, nil
+	}
+	origins := map[string]string{} // by the beginning of the IDs of their tasks
+	for t, err := range j.keptTasks(ctx, job.Id) {
+		if err != nil {
+			return nil, err
+		}
+		left := t.GetLeft()
+		isValid := t.State == record.Succeeded && !t.Superseded && left.GetUnsteady() == ""
+		if !isValid || len(left.GetStates()) != len(t.Named) {
+			continue
+		}
+		key := keyOf(t.Inputs[0], t.Named, func(i int) uint64 { return left.States[i] })
+		if wanted.counts[key] == 0 && !wanted.any {
+			continue
+		}
+		if len(origins) == 0 {
+			if same, err := j.hasSameSettings(ctx, job.Id, t.Id); !same {
+				return nil, err
+			}
+		}
+		wanted.counts[key]--
+		if wanted.counts[key] <= 0 {
+			delete(wanted.counts, key)
+		}
+		j.addOrigin(ctx, origins, cmp.Or(t.ReusedFrom, t.Id))
+	}
+	return slices.Collect(maps.Values(origins)), nil
+}
+
+// addOrigin adds the job of a task, which can have expired.
+func (j *Job) addOrigin(ctx context.Context, origins map[string]string, task string) {
+	prefix := task[:max(strings.LastIndex(task, "."), 0)] // see record.TaskID
+	if _, known := origins[prefix]; known {
+		return
+	}
+	origins[prefix] = prefix
+	if t, err := j.farm.TaskWithInputs(ctx, task); err == nil { // a retry has another form of ID
+		origins[prefix] = t.Job
+	}
+}
+
+// hasSameSettings reports whether a task of a job has the variables and the arguments of the map.
+func (j *Job) hasSameSettings(ctx context.Context, id, task string) (bool, error) {
+	job, err := j.farm.Job(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	if place := job.Spec.GetHere(); place != nil && here.Changed(place.Env) != "" {
+		return false, nil
+	}
+	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}}, false)
+	if err != nil {
+		return false, err
+	}
+	work, env := r.GetWork().GetWork(), map[string]string{}
+	for _, text := range work.GetEnv() {
+		name, value, _ := strings.Cut(text, "=")
+		env[name] = value
+	}
+	return maps.Equal(env, j.plan.Env) && maps.Equal(work.GetArgs(), j.plan.Args), nil
+}
+
+func cannotReuse(paths []string) error {
+	return fmt.Errorf("%w: %s since the runs whose results --reuse would take, and farm cannot know whether the command reads such a file. "+
+		"If it does, run the job once without --reuse; a file that you declare with --file then makes the inputs run again by itself. If it does not, add %s",
+		conn.ErrConflict, whatHasChanged(paths), ignoreFlags(paths))
+}
+
+func cannotContinue(job record.Job, paths []string) error {
+	anew := "repeat the command with another --id"
+	if job.Finished == 0 {
+		anew = fmt.Sprintf(`end the job with "farm job cancel %s", and repeat the command without that ID`, job.Id)
+	}
+	return fmt.Errorf("%w: %s since job %s began, so its results can be out of date. To begin anew, %s. To continue the job all the same, add %s",
+		conn.ErrConflict, whatHasChanged(paths), job.Id, anew, ignoreFlags(paths))
+}
+
+// maxShown is the number of changed files that an error names.
+const maxShown = 8
+
+func whatHasChanged(paths []string) string {
+	var shown []string
+	for _, name := range paths[:min(len(paths), maxShown)] {
+		shown = append(shown, fmt.Sprintf("%.200q", name))
+	}
+	switch list := strings.Join(shown, ", "); {
+	case len(paths) == 1:
+		return list + " has changed"
+	case len(paths) > maxShown:
+		return fmt.Sprintf("%s and %d more files have changed", list, len(paths)-maxShown)
+	default:
+		return list + " have changed"
+	}
+}
+
+func ignoreFlags(paths []string) string {
+	var flags []string
+	for _, pattern := range named.Cover(paths) {
+		flags = append(flags, "--ignore-changes", pattern)
+	}
+	return argv.Quote(flags)
+}

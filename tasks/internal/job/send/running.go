@@ -1,0 +1,101 @@
+package send
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"iter"
+	"slices"
+
+	"farm/tasks/internal/conn"
+	"farm/tasks/internal/job/check"
+	"farm/tasks/internal/job/describe"
+	"farm/tasks/internal/job/record"
+)
+
+// A user whose terminal has closed starts the same command again, while its job still runs in the folder. A second job would write
+// each file once more, so a map with Here and without an ID continues the first one.
+
+// FindRunning returns the ID of an unfinished job with the same folder, command, settings and inputs as a map, or "". It reads
+// inputs only if there is a job that they could belong to, and only up to the first difference.
+func FindRunning(ctx context.Context, farm record.Farm, m *describe.Map) (string, error) {
+	finder := NewJob(farm, &check.Plan{Map: m})
+	for _, state := range []string{"open", "running"} { // in the order in which a job passes them
+		jobs, err := finder.similarJobs(ctx, state)
+		if err != nil {
+			return "", err
+		}
+		for _, job := range jobs {
+			isEnding := job.Cancelling || job.Stopped != ""
+			hasUnwantedResults := job.Reused > 0 && !m.Reuse
+			if isEnding || hasUnwantedResults || !slices.Equal(job.Spec.GetArgv(), m.Spec.Argv) {
+				continue
+			}
+			switch same, err := repeatsJob(ctx, farm, *m, job); {
+			case same:
+				return job.Id, nil
+			case err != nil && !errors.Is(err, conn.ErrConflict) && !errors.Is(err, conn.ErrNotFound):
+				return "", err
+			}
+		}
+	}
+	return "", nil
+}
+
+// repeatsJob reports whether a map is the repetition of a job. ErrConflict also means that it is not.
+func repeatsJob(ctx context.Context, farm record.Farm, m describe.Map, job record.Job) (bool, error) {
+	m.ID, m.InputFiles = job.Id, nil // the check would read all inputs for their files
+	plan, err := check.Description(ctx, farm, &m)
+	if err != nil {
+		return false, err
+	}
+	j := NewJob(farm, plan)
+	if err := j.open(ctx); err != nil {
+		return false, err
+	}
+	if same, err := j.hasSameInputs(ctx); !same {
+		return false, err
+	}
+	if job.Attendance != record.Held {
+		return true, nil
+	}
+	// A held job writes nothing, so it need not be in the way of a user who has edited a file.
+	if err := j.Arrive(ctx); err != nil {
+		return false, err
+	}
+	j.prepareReuse()
+	err = j.checkNamedFiles(ctx)
+	return err == nil, err
+}
+
+// hasSameInputs reports whether the opened job has the settings and the inputs of the map, as far as it has received them.
+func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
+	next, stop := iter.Pull2(j.plan.Inputs)
+	defer stop()
+	var count uint64
+	for task, err := range j.lastTasks(ctx) {
+		if err != nil {
+			return false, err
+		}
+		if count == 0 {
+			if same, err := j.hasSameSettings(ctx, j.plan.ID, task.Id); !same {
+				return false, err
+			}
+		}
+		var input json.RawMessage
+		for ; count <= task.position; count++ {
+			var more bool
+			if input, err, more = next(); !more || err != nil {
+				return false, nil //nolint:nilerr // the map itself reports a bad input
+			}
+		}
+		if !j.plan.MatchTask(task.Task, task.position, []json.RawMessage{input}) {
+			return false, nil
+		}
+	}
+	if count == 0 || j.opened.State == "open" {
+		return count > 0, nil
+	}
+	_, _, more := next()
+	return !more, nil
+}
