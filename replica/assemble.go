@@ -86,6 +86,7 @@ func (n *Node) createParts() {
 		tracer = n.observer.Tracer
 	}
 	n.dispatch = dispatch.New(st, n.guard, vals, n.hub, tracer, n.cfg.Heartbeat, n.life, n.log)
+	n.members.DefaultSpace = n.dispatch.DefaultSpace()
 	n.dispatch.Reads.Count = n.observer.Metrics.ReadEnded
 	n.router = route.New(st, n.guard, n.peers, vals, n.copies, n.life)
 	n.service = service.New(st, n.router, vals, n.hub, n.members, n.dispatch, tracer != nil, n.life, n.log)

@@ -344,23 +344,28 @@ func (t *TaskRecord) OutputFiles() *chunk.Manifest {
 }
 
 // outputFilesAllowed checks the files in a report.
-func (b *blobStore) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest, level uint64) Result {
-	if m != nil && !t.Options.workKind().Has(kinds.KeptFiles) {
+func (b *blobStore) outputFilesAllowed(t *TaskRecord, c *Complete, level uint64) Result {
+	if c.Files != nil && !t.Options.workKind().Has(kinds.KeptFiles) {
 		return refuse(Invalid, "a task of this kind cannot have output files")
 	}
-	return b.files.admit(m, maxBundle(level), "the output files", &newFiles{})
+	if c.hasDefaultFiles(level) {
+		if r := b.files.admitDefault(c.Files, c.DefaultSpace); r.Code != OK {
+			return r
+		}
+	}
+	return b.files.admit(c.Files, maxBundle(level), "the output files", &newFiles{})
 }
 
 // keepOutputFiles gives a task that succeeds its files, and releases its attachments.
-func (b *blobStore) keepOutputFiles(t *TaskRecord, m *chunk.Manifest, now int64) {
-	b.holdOutputFiles(t, m)
+func (b *blobStore) keepOutputFiles(t *TaskRecord, m *chunk.Manifest, byDefault bool, now int64) {
+	b.holdOutputFiles(t, m, byDefault)
 	b.releaseTask(t, now)
 }
 
 // holdOutputFiles gives a task its files. m can be nil.
-func (b *blobStore) holdOutputFiles(t *TaskRecord, m *chunk.Manifest) {
+func (b *blobStore) holdOutputFiles(t *TaskRecord, m *chunk.Manifest, byDefault bool) {
 	if m != nil {
-		b.files.hold(m)
+		b.files.holdCreated(m, byDefault)
 		t.Options.files = m
 	}
 }

@@ -105,6 +105,9 @@ func (g *fileTraffic) report() Command {
 		c.Submits = []*Submit{{ID: g.name("child", 1000), Kind: Run, Job: []string{"", t.Job}[g.rnd.IntN(2)],
 			Options: workOptions(kinds.Program, &Attachments{Input: manifestOf("value 0")})}}
 	}
+	if c.Files != nil && c.Attempt%2 == 1 {
+		c.DefaultSpace = 20
+	}
 	return c
 }
 
@@ -359,8 +362,8 @@ func TestLimitOfFiles(t *testing.T) {
 	for n := range most {
 		run(n)
 	}
-	if first := s.state.Task("t0"); first == nil || first.OutputFiles() == nil || s.state.FileRoom() != 0 {
-		t.Fatalf("the first task is %+v, and the room %d", first, s.state.FileRoom())
+	if first := s.state.Task("t0"); first == nil || first.OutputFiles() == nil || s.state.FileSpace().Room() != 0 {
+		t.Fatalf("the first task is %+v, and the room %d", first, s.state.FileSpace().Room())
 	}
 	if code, why := run(most).Refusal(); code != Limit || !strings.HasSuffix(why, "granted folder") {
 		t.Errorf("beyond the limit: %v: %s", code, why)

@@ -40,11 +40,13 @@ func maxBundle(level uint64) uint64 {
 //	a/<hash>   the number of references to a value
 //	b/<hash>   a spare: its end and its manifest
 type fileStore struct {
-	rec        Records
-	chunks     *chunkStore
-	bytes      uint64
-	spares     []*spare // in the order of compareSpares
-	spareBytes uint64
+	rec    Records
+	chunks *chunkStore
+	bytes  uint64
+	// defaultBytes is the part of bytes that is kept only by default. See blob_default.go.
+	defaultBytes uint64
+	spares       []*spare // in the order of compareSpares
+	spareBytes   uint64
 }
 
 // spare is a value without references whose chunks remain for a while.
@@ -115,18 +117,25 @@ func (f *fileStore) hold(m *chunk.Manifest) {
 		return
 	}
 	id := valueID(m)
+	f.unmarkDefault(id, m.Size)
+	f.addReference(id, m)
+}
+
+// addReference adds a reference to a value, and reports whether it is the first.
+func (f *fileStore) addReference(id chunk.Hash, m *chunk.Manifest) bool {
 	n := f.references(id)
 	f.putNumber(holdKey(id), n+1)
 	if n > 0 {
-		return
+		return false
 	}
 	f.bytes += m.Size
 	f.putNumber(fileBytesKey, f.bytes)
 	if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
 		f.removeSpare(i)
-		return
+	} else {
+		f.chunks.pin(m)
 	}
-	f.chunks.pin(m)
+	return true
 }
 
 // release removes a reference to a value. After the last one, the value is a spare until the given time.
@@ -144,6 +153,7 @@ func (f *fileStore) release(m *chunk.Manifest, until int64) {
 	if n > 1 {
 		return
 	}
+	f.unmarkDefault(id, m.Size)
 	f.bytes -= m.Size
 	f.putNumber(fileBytesKey, f.bytes)
 	if until == 0 || m.Size > maxSpareBytes {
@@ -215,13 +225,10 @@ func (f *fileStore) admit(m *chunk.Manifest, limit uint64, of string, added *new
 	if f.references(id) > 0 || slices.Contains(added.ids, id) {
 		return Result{Code: OK}
 	}
-	if stored := f.bytes + added.bytes; stored+m.Size > MaxFileBytes {
+	if stored := f.wantedBytes() + added.bytes; stored+m.Size > MaxFileBytes {
 		return refuse(Limit, `no room for %s: the farm stores %d MiB of files, and the limit is %d MiB; `+
 			`remove the tasks of finished jobs with "farm task remove", or use a granted folder`, of, stored>>20, MaxFileBytes>>20)
 	}
 	added.ids, added.bytes = append(added.ids, id), added.bytes+m.Size
 	return f.chunks.manifestExists(m, of)
 }
-
-// FileRoom returns the bytes of further programs and files that MaxFileBytes permits.
-func (s *State) FileRoom() uint64 { return MaxFileBytes - min(s.blobs.files.bytes, MaxFileBytes) }

@@ -109,7 +109,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	if err == nil && (len(held) > 0 || bytes != s.blobs.files.bytes) {
 		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", fileBytesKey, s.blobs.files.bytes, bytes, len(held))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.blobs.files.checkDefaults()
 }
 
 // holds has the values that tasks, jobs and schedules hold as files, by the keys of their records.

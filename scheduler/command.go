@@ -233,6 +233,8 @@ type Complete struct {
 	// Files is the bundle of the files that the attempt has created. It needs the level StatedKinds. It counts
 	// with Success, and from the level AccountedFiles also with a failure that ends the task.
 	Files *chunk.Manifest
+	// DefaultSpace is not 0 if Files are kept only by default. It is the space for all such files, in bytes. See blob_default.go.
+	DefaultSpace uint64
 	// Discarded needs the level AccountedFiles, unless it is zero.
 	Discarded DiscardedFiles
 	// Named is as in ReuseTerms, for the end of the attempt. It needs the level NamedFiles, unless it is zero.

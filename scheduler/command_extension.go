@@ -26,7 +26,8 @@ const (
 	extDrainTimeout = 25 // WorkerHost.DrainTimeout
 	extMissed       = 28 // FireSchedule.Missed
 	extTimers       = 29 // Submit.Timers
-	extNewest       = extTimers
+	extDefaultSpace = 30 // Complete.DefaultSpace
+	extNewest       = extDefaultSpace
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -172,6 +173,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.Undraftable {
 		w.put(extUndraftable, nil)
 	}
+	if c.DefaultSpace != 0 {
+		w.put(extDefaultSpace, wire.AppendUint(nil, c.DefaultSpace))
+	}
 	return w.out
 }
 
@@ -196,6 +200,9 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 		c.Oversized = true
 	case extUndraftable:
 		c.Undraftable = true
+	case extDefaultSpace:
+		c.DefaultSpace = value.Uint()
+		return c.DefaultSpace != 0
 	default:
 		return false
 	}

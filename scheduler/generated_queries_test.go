@@ -37,7 +37,7 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 	for _, text := range chunkTexts {
 		chunks[UploadOf(text).Hash] = true
 	}
-	note("the farm", s.Counts(), s.RestoredFrom(), s.LastBackup(), s.NextSchedule(), s.Room(DefaultQueue, "n0"), s.FileRoom())
+	note("the farm", s.Counts(), s.RestoredFrom(), s.LastBackup(), s.NextSchedule(), s.Room(DefaultQueue, "n0"), s.FileSpace().Room())
 	note("the limits", s.LimitUsages(), s.LimitUsagesSeenBy(token), s.RealRetention(s.Clock), s.ExpiredFailures(s.Clock))
 	note("the queues", s.Queues(), s.QueueCounts(), s.Queue("q"))
 	note("the audit log", s.AuditEvents(0, 20))

@@ -87,15 +87,15 @@ func TestFailedTaskKeepsTheFilesOfItsLastAttempt(t *testing.T) {
 		s.Step(&Submit{ID: "a", Kind: Run, Retries: 1, Options: &TaskOptions{Work: "program", Needs: []string{"kind:program"},
 			Attached: &Attachments{Program: []Executable{{"amd64", *manifestOf("exe")}}}}})
 		s.Step(&WorkerUp{Worker: "c", Incarnation: 2, Slots: 1, Has: []string{"arch:amd64", "kind:program"}})
-		space := s.FileRoom()
+		space := s.FileSpace().Room()
 		for _, text := range []string{"first", "last"} {
 			s.Step(&Complete{Task: "a", Attempt: s.Task("a").Attempt, Worker: "c", Incarnation: 2, Status: Failure, Files: manifestOf(text)})
 		}
 		s = mustLoad(s.settled())
-		if a := s.Task("a"); a.State != Failed || space-s.FileRoom() != want || (a.OutputFiles() != nil) != (want > 0) {
-			t.Errorf("level %d: the task is %v, and holds %d bytes, want %d", level, a.State, space-s.FileRoom(), want)
+		if a := s.Task("a"); a.State != Failed || space-s.FileSpace().Room() != want || (a.OutputFiles() != nil) != (want > 0) {
+			t.Errorf("level %d: the task is %v, and holds %d bytes, want %d", level, a.State, space-s.FileSpace().Room(), want)
 		}
-		if r := s.Step(&Retry{ID: "a"}); r.Code != OK || s.FileRoom() != space || s.Task("a").OutputFiles() != nil {
+		if r := s.Step(&Retry{ID: "a"}); r.Code != OK || s.FileSpace().Room() != space || s.Task("a").OutputFiles() != nil {
 			t.Errorf("level %d: the retry keeps the files; %+v", level, r)
 		}
 	}

@@ -199,7 +199,7 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, at moment) {
 		if at.level >= yieldingFiles {
 			b.created = at.now
 		}
-		j.addBundle(b)
+		j.addBundle(b, c.hasDefaultFiles(at.level))
 	}
 	j.save()
 }

@@ -55,7 +55,7 @@ func (j *journal) namesKey(b *JournalBundle) string {
 }
 
 // addBundle holds the files of a round that is not stored yet.
-func (j *journal) addBundle(b *JournalBundle) {
+func (j *journal) addBundle(b *JournalBundle, byDefault bool) {
 	record := wire.AppendString(wire.AppendUint([]byte{recordVersion}, b.Round), b.Namespace)
 	record = wire.AppendString(wire.AppendString(record, b.loop), b.names)
 	record = b.Files.AppendTo(record)
@@ -63,7 +63,7 @@ func (j *journal) addBundle(b *JournalBundle) {
 		record = wire.AppendInt(record, b.created)
 	}
 	j.rec.Put(j.numberedKey(journalFilesPrefix, j.nextBundle), record)
-	j.files.hold(&b.Files)
+	j.files.holdCreated(&b.Files, byDefault)
 	j.nextBundle++
 }
 
@@ -106,7 +106,7 @@ func (j *journal) replaceNamesake(b *JournalBundle, n uint64) {
 }
 
 func (j *journal) hasTooManyFiles() bool {
-	isFarmCrowded := j.files.bytes > MaxFileBytes-fileReserve
+	isFarmCrowded := j.files.wantedBytes() > MaxFileBytes-fileReserve
 	exceedsOwnLimit := j.fileBytes > maxJournalFileBytes || j.bundles > maxJournalBundles
 	return j.bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
 }

@@ -193,7 +193,7 @@ func TestOldestFilesMakeSpace(t *testing.T) {
 	for round, size := range []uint64{1 << 30, 2 << 30, 1 << 30, 1, 5 << 30} {
 		text := fmt.Sprint("round ", round+1)
 		s.do(uploadOf(text))
-		j.addBundle(&JournalBundle{Round: uint64(round + 1), Files: chunk.Manifest{Size: size, Chunks: manifestOf(text).Chunks}})
+		j.addBundle(&JournalBundle{Round: uint64(round + 1), Files: chunk.Manifest{Size: size, Chunks: manifestOf(text).Chunks}}, false)
 		j.storeBundles(uint64(round + 1))
 		j.save()
 		v := s.state.Journal("l", nil, wholeJournal)

@@ -474,6 +474,8 @@ const (
 	endedTimers = 12
 	// RestoredTimers is the level from which an import can bring timers. See namespace_timers_restore.go.
 	RestoredTimers = 12
+	// DefaultFiles is the level from which created files are kept by default. See blob_default.go.
+	DefaultFiles = 12
 )
 
 // RaiseLevel raises the feature level.

@@ -108,7 +108,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("keyed_requirements", p.Requirements(true), MaxKeyedRequirements),
 		Usage("namespaces", s.namespaces.count(), maxNamespaces(s.Level)),
 		Usage("upload_bytes", s.blobs.chunks.leasedBytes, uploadLimitsAt(s.Level).bytes),
-		Usage("file_bytes", s.blobs.files.bytes, MaxFileBytes),
+		Usage("file_bytes", s.blobs.files.wantedBytes(), MaxFileBytes),
 		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),
 		Usage("checkpoint_bytes", s.checkpoints.bytes, MaxTotalCheckpointBytes),
 		Usage("jobs", len(s.jobs.open), MaxJobs),

@@ -344,6 +344,9 @@ func (s *State) loadTotals() (err error) {
 	if s.blobs.files.bytes, err = readNumber(s.rec.Get(fileBytesKey)); err != nil {
 		return fmt.Errorf("record %q: %w", fileBytesKey, err)
 	}
+	if s.blobs.files.defaultBytes, err = readNumber(s.rec.Get(defaultBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", defaultBytesKey, err)
+	}
 	return nil
 }
 

@@ -25,16 +25,19 @@ const (
 	fieldArgs            = 4
 	fieldKeepFiles       = 502
 	fieldKeepFailedFiles = 800
+	fieldLeftovers       = 2461 // 0 or 1 for a program
 )
 
-// lentFields returns the arguments in a body and the choice of keeping files, each as an encoded api.Work.
-// Equal arguments give equal bytes.
+// lentFields returns the arguments in a body and the request to keep files, each as an encoded api.Work.
+// Equal arguments give equal bytes. The default for files is no request, so it comes with the arguments.
 func lentFields(body []byte) (arguments, files []byte) {
 	var entries [][]byte
 	isValid := readFields(body, func(field uint64, content []byte, isSet bool) {
 		switch {
 		case field == fieldArgs:
 			entries = append(entries, content)
+		case isSet && field == fieldLeftovers:
+			arguments = wire.AppendUint(wire.AppendUint(nil, field<<3|varintField), 1)
 		case isSet && (field == fieldKeepFiles || field == fieldKeepFailedFiles):
 			files = wire.AppendUint(wire.AppendUint(files, field<<3|varintField), 1)
 		}

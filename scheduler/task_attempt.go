@@ -113,7 +113,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.steps.journalReport(t, c, s.moment())
 	t.inputsDone = c.InputsDone
 	if keepsFailedFiles(t, c, s.Level) {
-		s.blobs.holdOutputFiles(t, c.Files)
+		s.blobs.holdOutputFiles(t, c.Files, false)
 	}
 	switch c.Status {
 	case Success:
@@ -130,7 +130,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		}
 		t.recordNamedFiles(c.Named)
 		t.LargeResult = c.LargeResult
-		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
+		s.blobs.keepOutputFiles(t, c.Files, c.hasDefaultFiles(s.Level), s.Clock)
 		s.jobs.countDiscarded(t, c.Discarded, s.Level)
 		if c.Removes {
 			s.remarkOnRemoval(t, t.Namespace)

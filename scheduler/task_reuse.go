@@ -30,7 +30,7 @@ type WorkFingerprint struct {
 	// Declared is a hash of the input, files and variables of a command that runs in the folder of its client, or zero. It is not in Sum, so that
 	// a run with other files ends the reuse of the earlier ones, whose outputs it replaces.
 	Declared chunk.Hash
-	// KeepsFiles and ForFold tell whether the result has the created files, and whether it was made for a fold.
+	// KeepsFiles and ForFold tell whether the task has asked for its created files, and whether it was made for a fold.
 	KeepsFiles, ForFold bool
 	// Reuse asks for the result of an earlier task.
 	Reuse bool
@@ -179,7 +179,7 @@ func (s *State) reusableFor(c *Submit) *TaskRecord {
 		return nil
 	}
 	for _, id := range slices.Backward(ids) {
-		if t := s.Task(id); t.satisfies(f) && !s.tasks.isOutdatedRepeat(t) {
+		if t := s.Task(id); t.satisfies(f, s.Level) && !s.tasks.isOutdatedRepeat(t) {
 			return t
 		}
 	}
@@ -236,11 +236,12 @@ func (l taskTable) mayHaveServed(ids []string, j *Job) bool {
 
 // satisfies reports whether the result of t has all that a task with the same sum needs. The leader can adapt a small
 // result to a fold, but not a large one.
-func (t *TaskRecord) satisfies(wanted *WorkFingerprint) bool {
+func (t *TaskRecord) satisfies(wanted *WorkFingerprint, level uint64) bool {
 	has := t.Options.Fingerprint
 	sameFiles := has.Declared == wanted.Declared && has.Terms.Named == wanted.Terms.Named
 	rightJob := wanted.Terms.Job == "" || wanted.Terms.Job == t.Job
-	keepsEnough := has.KeepsFiles || !wanted.KeepsFiles
+	lacksNoFiles := t.OutputFiles() != nil || has.Discarded == DiscardedFiles{}
+	keepsEnough := has.KeepsFiles || !wanted.KeepsFiles || (lacksNoFiles && level >= DefaultFiles)
 	suitsFold := has.ForFold || !wanted.ForFold || t.LargeResult == nil
 	return sameFiles && rightJob && keepsEnough && suitsFold
 }
@@ -282,7 +283,8 @@ func (s *State) submitReusing(c *Submit, earlier, replaced *TaskRecord, by strin
 	}
 	s.retention.freeID(replaced, s.moment())
 	t := s.createTask(&x, nil, by)
-	s.blobs.keepOutputFiles(t, earlier.OutputFiles(), s.Clock)
+	byDefault := s.Level >= DefaultFiles && !c.Options.Fingerprint.KeepsFiles
+	s.blobs.keepOutputFiles(t, earlier.OutputFiles(), byDefault, s.Clock)
 	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
 	s.blobs.dropRepeatedInput(t, c)
 	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1

@@ -96,7 +96,7 @@ func (s *State) outputsAllowed(t *TaskRecord, c *Complete, succeeds bool) (child
 	if succeeds && s.FoldIsGivenUp(t) {
 		return nil, refuse(Limit, "the fold has failed for its first %d results, so it takes no others; a retry of the job tries each result", MaxVainFolds)
 	}
-	r = s.blobs.outputFilesAllowed(t, c.Files, s.Level)
+	r = s.blobs.outputFilesAllowed(t, c, s.Level)
 	if r.Code != OK || !succeeds {
 		return nil, r
 	}

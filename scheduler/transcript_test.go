@@ -218,7 +218,7 @@ func (p *player) do() (out []string) {
 	case "parts":
 		return p.parts()
 	case "files":
-		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", MaxFileBytes-p.s.FileRoom(), len(p.s.blobs.files.spares), p.s.blobs.files.spareBytes)}
+		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", MaxFileBytes-p.s.FileSpace().Room(), len(p.s.blobs.files.spares), p.s.blobs.files.spareBytes)}
 	case "queues":
 		return p.queues()
 	case "next":

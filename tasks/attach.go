@@ -87,6 +87,9 @@ func (c *Client) doProgram(ctx context.Context, p *cargo.Program, a cargo.Attach
 		r, err = c.farm.Cargo.Do(ctx, call, sent.Parcels)
 		return err
 	})
+	if err == nil {
+		a.RecordSent(msg.Id)
+	}
 	return r, err
 }
 

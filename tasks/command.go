@@ -42,6 +42,7 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	w := s.Work
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
 	w.KeepFailedFiles = t.KeepFailedFiles
+	s.Leftovers = api.LeftoversOf(s.Kind, !t.DiscardFiles)
 	if k.Name == kinds.Command {
 		if w.Argv, err = t.commandArgs(); err != nil {
 			return conn.Invalid(err)
@@ -96,7 +97,7 @@ func (t *Task) readProcess(s *api.Submit) {
 		return
 	}
 	t.KeepFiles, t.Grants, t.shared = w.GetKeepFiles(), grantsIn(s.GetNeeds()), s.GetAttached().GetShared()
-	t.KeepFailedFiles = w.GetKeepFailedFiles()
+	t.KeepFailedFiles, t.DiscardFiles = w.GetKeepFailedFiles(), !w.KeepsFiles() && s.Leftovers != api.Leftovers_LEFTOVERS_KEEP && s.Job == ""
 }
 
 // grantsIn returns the grants among the capabilities of a task or worker.

@@ -62,7 +62,7 @@ func TestContradictionsAreRefused(t *testing.T) {
 			_, err := c.Map(m, Values([]string{"plain", "missing"})).Submit(testContext(t))
 			expect(says, err)
 		}
-		for _, err := range c.Map(Map{Command: cat}, Values([]int{1})).ResultsWith(testContext(t), ResultOptions{OutDir: "out"}) {
+		for _, err := range c.Map(Map{Command: cat, DiscardFiles: true}, Values([]int{1})).ResultsWith(testContext(t), ResultOptions{OutDir: "out"}) {
 			expect("KeepFiles", err)
 		}
 		s.with(func() {

@@ -3,6 +3,7 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -11,8 +12,8 @@ import (
 	"farm/tasks/internal/job/deliver"
 )
 
-// ErrFileConflict is the last error of results in which several inputs have created different files with the same
-// name. All files have been delivered by then, see ResultOptions.OutDir. It also matches ErrConflict.
+// ErrFileConflict is the last error of results in which a created file has the name of a different file, of another
+// input or of the user. All files have been delivered by then, see ResultOptions.OutDir. It also matches ErrConflict.
 var ErrFileConflict = deliver.ErrFileConflict
 
 // The folders of ResultOptions.OutDir that farm fills itself.
@@ -23,10 +24,15 @@ const (
 
 // FileConflict describes a created file or empty folder whose name belongs to something else.
 type FileConflict struct {
-	Name   string // with which it was created
-	Path   string // that it has instead
-	Holder string // describes the input or task that has the name; empty if farm has it
+	Name     string // with which it was created
+	Path     string // that it has instead
+	Holder   string // describes the input or task that has the name; empty if farm has it
+	Existing bool   // the folder already has a file that farm does not replace, and Holder is empty
 }
+
+// WithOverwrite returns a context with which ResultOptions.OutDir, Client.SaveFiles and LoopFiles.Save replace any
+// existing file, instead of reporting a conflict.
+func WithOverwrite(ctx context.Context) context.Context { return bundle.WithOverwrite(ctx) }
 
 // CreatedFile describes a file or an empty folder for ResultOptions.EachFile.
 type CreatedFile struct {
@@ -46,8 +52,8 @@ func eachFileTo(to FileReceiver) func(bundle.Entry, io.Reader) error {
 	}
 }
 
-// SaveFiles waits until a task with KeepFiles has ended, and writes the files that it has created into a folder.
-// Each file appears as a whole, and replaces an existing one. If the task failed or was cancelled, the error
+// SaveFiles waits until a program or command has ended, and writes the files that it has created into a folder.
+// Each file appears as a whole, by the rules of ResultOptions.OutDir. If the task failed or was cancelled, the error
 // is a *TaskError, and the files of Task.KeepFailedFiles are below FailedFolder. For the part of a step, SaveFiles also
 // writes the files that the step's messages have created in the same namespace so far.
 func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
@@ -69,11 +75,15 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	if dir == "" {
 		return fmt.Errorf("files of task %s: %w: the name of the folder is empty", id, ErrInvalid)
 	}
-	if err := deliver.FilesOfTask(ctx, c.farm, t, dir, keeps); err != nil {
-		return fmt.Errorf("files of task %s: %w", id, err)
+	err = deliver.FilesOfTask(ctx, c.farm, t, dir, keeps)
+	if err != nil {
+		err = fmt.Errorf("files of task %s: %w", id, err)
 	}
-	if failure != nil {
-		return failure
+	if failure != nil || !goesOnAfter(err) {
+		return cmp.Or(err, failure)
 	}
-	return c.saveFilesOfMessages(ctx, t, dir)
+	return cmp.Or(c.saveFilesOfMessages(ctx, t, dir), err)
 }
+
+// goesOnAfter reports whether further files can follow those for which SaveFiles has returned err.
+func goesOnAfter(err error) bool { return err == nil || errors.Is(err, ErrFileConflict) }

@@ -37,6 +37,7 @@ var notFromFields = map[string]string{
 	"Work.purpose":              "stage send",
 	"Work.repeat":               "stage send",
 	"Work.file_attributes":      "package cargo",
+	"Work.leftovers":            "the leader, from Submit.leftovers",
 	"Work.folders":              "stage send",
 	"Work.exported":             "the environment of the client",
 	"JobSpec.default_engine":    "the connection",

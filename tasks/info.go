@@ -87,9 +87,10 @@ type Task struct {
 	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
 	// limit for all together is 16 GiB; see MaxBundle. A folder travels without .farm, and without the .git at its top.
 	Shared map[string]string
-	// KeepFiles makes the files that a program or command creates in its folder a part of the result. See
-	// Client.SaveFiles. The task can then have at most one of Inputs.
-	KeepFiles bool
+	// The files that a program or command creates in its folder are a part of the result, unless the task has several
+	// Inputs. See Client.SaveFiles. By default, all such files share half of the farm's space for files. KeepFiles
+	// lets the task use the whole space, and refuses several Inputs. Otherwise DiscardFiles discards the files.
+	KeepFiles, DiscardFiles bool
 	// KeepFailedFiles is KeepFiles, but a task that fails also keeps the files of its last attempt, which can be
 	// incomplete.
 	KeepFailedFiles bool
@@ -373,7 +374,7 @@ type Info struct {
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
 	ReusedFrom   string   // task that has computed its result, if that is another one. See Map.Reuse
-	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
+	Discarded    string   // name of one file that it has created, and that farm has not kept; usually empty
 	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
 	// ChangedFile is a file that all commands of its job name, and that has changed between the submission and the end of this
 	// command. The results that the job has reused can then be out of date. It is usually empty.
@@ -557,7 +558,7 @@ type Job struct {
 	CPUSeconds float64
 	PeakMemory int64
 	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
-	// command line with its placeholders, as a shell would read it. KeepFiles is as in Map. ProgramBytes and
+	// command line with its placeholders, as a shell would read it. KeepFiles is also true by default. ProgramBytes and
 	// SharedBytes are the sizes of the executables and the shared files. A job of cells has Kind and Call only
 	// after Client.InspectJob and Client.Jobs. The latter shortens a long Command.
 	Kind, Call, Command       string
@@ -596,7 +597,7 @@ type Job struct {
 
 	// KeepFailedFiles is as in Map. Like KeepFiles, it is not set in the list of Client.Jobs.
 	KeepFailedFiles bool
-	// DiscardedFiles is the number of files that its inputs with a result have created and lost, because it lacks KeepFiles.
+	// DiscardedFiles is the number of files that its inputs with a result have created, and that farm has not kept.
 	// MoreDiscarded means that there are others whose number is unknown. A farm counts them from feature level 4.
 	DiscardedFiles uint64
 	MoreDiscarded  bool
@@ -638,7 +639,7 @@ func newJob(j *api.Job) *Job {
 		job.KeepFailedFiles = s.KeepFailedFiles
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Folder, job.Unseen = s.Here.GetFolder().GetPath(), j.GetUnseen()
-		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
+		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepsFiles()
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}
 	return job

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,7 @@ import (
 	"farm/tasks/internal/job/deliver"
 )
 
-// LoopFiles writes the files that the parts and messages of a loop with Task.KeepFiles create. Create it with
+// LoopFiles writes the files that the parts and messages of a loop create. Create it with
 // Client.LoopFiles. It is not safe for concurrent use.
 type LoopFiles struct {
 	// Flat puts the files into the folder itself, and not into a folder for each namespace. It suits
@@ -34,6 +35,7 @@ type LoopFiles struct {
 	memo         *deliver.RoundsMemo // for that journal; nil if it has no ID
 	gaveWayRound uint64              // the folder lacks files up to this round, because they have given way
 	earlierRound uint64              // files up to this round have given way, but an earlier download has written them
+	conflict     error               // the first ErrFileConflict
 	isDenied     bool                // the token may not report the received files
 }
 
@@ -71,6 +73,8 @@ func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 // for these files. Of the rounds that have run below feature level 10, the farm has only the files
 // of the last one, and Save writes them when the loop has ended or stopped.
 //
+// After a conflict, Save writes all other files, and each of its calls returns ErrFileConflict.
+//
 // Save tells the farm which files it has written, if the token may change
 // the loop. The farm removes such files when its disks run low. If the folder lacks them then, Save
 // writes all others, and each of its calls returns ErrNotFound. A memo in the user's cache folder
@@ -88,7 +92,7 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 	}
 	f.earlierRound = 0
 	if f.gaveWayRound == 0 {
-		return nil
+		return f.conflict
 	}
 	return fmt.Errorf("%w: %s", ErrNotFound, text.FilesGaveWay(f.id, f.gaveWayRound))
 }
@@ -226,13 +230,23 @@ func (f *LoopFiles) saveParts(ctx context.Context) error {
 		namespace := x.Namespaces[i]
 		list := []*api.LoopFiles{{Round: x.Done, Namespace: namespace, Files: part.Files}}
 		count := func(entries []bundle.Entry) { f.count(namespace, entries) }
-		if err := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), count); err != nil {
+		if err := f.write(ctx, list, namespace, count); err != nil {
 			return err
 		}
 	}
 	if found == len(x.Namespaces) {
 		f.last = x.Done
 	}
+	return nil
+}
+
+// write is deliver.FilesOfRounds for the folder of a namespace. A conflict is no error yet, because its file has arrived too.
+func (f *LoopFiles) write(ctx context.Context, list []*api.LoopFiles, namespace string, written func([]bundle.Entry)) error {
+	err := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), written)
+	if !errors.Is(err, ErrFileConflict) {
+		return err
+	}
+	f.conflict = cmp.Or(f.conflict, err)
 	return nil
 }
 
@@ -245,7 +259,7 @@ func (f *LoopFiles) savePage(ctx context.Context, page *api.LoopJournal) (err er
 	next := page.NextBundle
 	for namespace, list := range byNamespace {
 		written := 0
-		listErr := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), func(entries []bundle.Entry) {
+		listErr := f.write(ctx, list, namespace, func(entries []bundle.Entry) {
 			written++
 			f.count(namespace, entries)
 		})

@@ -58,11 +58,12 @@ type Map struct {
 	// that see the same folder get the tasks. No file travels, so Shared and InputFiles only declare files. It needs
 	// a file in the folder .farm-here until all inputs have succeeded. See docs/commands.md.
 	Here bool
-	// Shared, KeepFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
+	// Shared, KeepFiles, DiscardFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
 	// ResultOptions for the kept files.
-	Shared    map[string]string
-	KeepFiles bool
-	Grants    []string
+	Shared       map[string]string
+	KeepFiles    bool
+	DiscardFiles bool
+	Grants       []string
 	// KeepFailedFiles is as in Task, for each input.
 	KeepFailedFiles bool
 	// InputFiles, if not nil, returns the files that travel with an input of a program or command. Their paths
@@ -283,6 +284,9 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 		}
 		m := r.describe()
 		m.KeepInputs, m.OutDir = true, o.OutDir
+		if o.OutDir != "" || o.EachFile != nil {
+			m.Spec.KeepFiles = m.Spec.KeepsFiles() // the caller asks for the files, so they are no longer a default
+		}
 		if err := job.Run(ctx, r.c.farm, m, &r.progress, r.c.outputTo(o, yield)); err != nil {
 			yield(InputResult{}, r.explain(err))
 		}

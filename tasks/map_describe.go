@@ -43,6 +43,9 @@ func (s *Map) jobSpec() *api.JobSpec {
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.KeepFiles = s.kind().Stated(), s.Handler, s.KeepFiles
 	spec.KeepFailedFiles = s.KeepFailedFiles
+	if s.kind().Has(kinds.KeptFiles) {
+		spec.Leftovers = api.LeftoversOf(spec.Kind, !s.DiscardFiles && !s.Here)
+	}
 	spec.Parameters = s.Program.cargo().Parameters(s.Call)
 	spec.Argv = s.Command
 	if s.Shell {

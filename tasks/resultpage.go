@@ -37,8 +37,9 @@ type InputResult struct {
 	StderrEnd string
 	// StderrInputs is the number of inputs that have written Stderr together, or 0 if that is not known.
 	StderrInputs int
-	// Discarded is as in Info, for the task of the input.
-	Discarded string
+	// CreatedBytes and Discarded are as in Info, for the task of the input.
+	CreatedBytes int64
+	Discarded    string
 	// Notice is as in Info, for the task of the input.
 	Notice string
 	// Conflicts are the created files that have not got their own names, see ResultOptions.OutDir.

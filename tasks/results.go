@@ -15,9 +15,12 @@ import (
 // ResultOptions configure MapRun.ResultsWith and Client.JobResultsWith.
 type ResultOptions struct {
 	// OutDir, if not empty, is the folder into which the files that each input has created are written,
-	// before its result is yielded. The files of joined tasks follow at the end. The map must have KeepFiles. Each
-	// file appears as a whole, and replaces an existing one. If the loop ends at a failed input, the files of
+	// before its result is yielded. The files of joined tasks follow at the end. It implies Map.KeepFiles, unless
+	// the map has DiscardFiles. Each file appears as a whole. If the loop ends at a failed input, the files of
 	// later inputs are not written.
+	//
+	// A file replaces an existing one only if its task has received that one, or if farm has written it and nobody has
+	// changed it since. Any other file with different content is a conflict, unless the context comes from WithOverwrite.
 	//
 	// The first input that creates a name keeps it, and an equal file of a later one is the same file. A different
 	// one goes into ConflictFolder/input-POSITION, or ConflictFolder/task-ID for a joined task. Its result then
@@ -82,7 +85,7 @@ func (c *Client) outputTo(o ResultOptions, yield func(InputResult, error) bool) 
 func newInputResult(x *read.Result, files deliver.Files) InputResult {
 	r := InputResult{Position: x.Position, Task: x.Task, State: State(x.State), Input: x.Input, Value: x.Value, Error: newTaskError(x.Task, x.Error),
 		Stderr: x.Stderr, StderrCut: x.StderrCut, StderrEnd: x.StderrEnd, StderrInputs: x.StderrInputs,
-		Discarded: x.Discarded, Notice: x.Notice, FailedFiles: files.FailedFolder, Joined: x.Joined, exact: x.Exact}
+		CreatedBytes: int64(x.Created.GetSize()), Discarded: x.Discarded, Notice: x.Notice, FailedFiles: files.FailedFolder, Joined: x.Joined, exact: x.Exact}
 	for _, conflict := range files.Conflicts {
 		r.Conflicts = append(r.Conflicts, FileConflict(conflict))
 	}

@@ -224,8 +224,8 @@ func (c *Client) saveFilesOfMessages(ctx context.Context, t *api.Task, dir strin
 	}
 	messages, err := c.messagesWithFiles(ctx, &api.ListMessages{FilesOfPart: t.Id})
 	for _, m := range messages {
-		if err == nil && m.CreatedBytes > 0 {
-			err = c.SaveFiles(ctx, m.ID, dir)
+		if goesOnAfter(err) && m.CreatedBytes > 0 {
+			err = cmp.Or(c.SaveFiles(ctx, m.ID, dir), err)
 		}
 	}
 	return err

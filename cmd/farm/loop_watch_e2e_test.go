@@ -81,7 +81,9 @@ func (f loopFarm) deliversItsFiles() {
 
 	submit("round 2, u: the step is too large", "--ns", "u", "--rounds", "5", "--store-every", "1m", "--out-dir", out+"/d")
 	wantFiles("d", all)
-	submit(`round 1, u: farm has discarded the created files, such as "frame-6"`, "--ns", "u", "--rounds", "2")
+	submit(`round 1, u: farm has discarded the created files, such as "frame-6"`, "--ns", "u", "--rounds", "2", "--keep-files=false")
+	submit(`"farm task wait --out-dir FOLDER unasked"`, "--ns", "w", "--rounds", "5", "--id", "unasked")
+	f.want(0, "", "wrote 3 files", "task", "wait", "--out-dir", out+"/w", "unasked")
 
 	// Empty folders get a message only if no namespace has written a file.
 	r := runProcess(f.T, f.dir, "", "submit", "--call", "Tile.Lead", "--ns", "v{0..1}", "--rounds", "2", "--out-dir", out+"/e", film)

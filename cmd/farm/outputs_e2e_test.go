@@ -41,7 +41,7 @@ func (f commandFarm) testConflicts(t *testing.T) {
 func (f commandFarm) testDiscarded(t *testing.T) {
 	// Each attempt of the second input creates files, but only that of the job's retry has a result.
 	const script = `mkdir d; touch a d/b; test $FARM_TASK != waste.1 -a {n}`
-	f.run(t, "", "run --id waste --detach --retries 1 --backoff 1ms --max-failures -1 --grid n=1..3 --shell --", script).has(t, 0, "discards", "--keep-files")
+	f.run(t, "", "run --id waste --keep-files=false --detach --retries 1 --backoff 1ms --max-failures -1 --grid n=1..3 --shell --", script).has(t, 0)
 	f.run(t, "", "job wait waste").has(t, exitFailed, "has discarded 4 created files")
 	f.run(t, "", "job retry waste").has(t, 0)
 	f.run(t, "", "job wait waste").has(t, 0, "has discarded 6 created files")
@@ -116,4 +116,39 @@ func (f commandFarm) testInPlace(t *testing.T) {
 	f.run(t, "", line+" --env A=b --", script).has(t, exitRefused, "environment")
 	writeTree(t, f.dir, map[string]string{"bed/2": "chr9"})
 	f.run(t, "", line+" --", script).has(t, exitRefused, "input 1", "farm job retry chr")
+}
+
+func (f commandFarm) testDefaultFiles(t *testing.T) {
+	const line, script = "--grid n=1,2 --shell --", `printf {n} >unasked{n}; ln -s /bin/sh link; mkfifo pipe; touch $TMPDIR/scratch`
+	want := map[string]string{"unasked1": "1", "unasked2": "2"}
+	f.run(t, "", "run --id unasked "+line, script).has(t, 0, `"farm job results --out-dir FOLDER unasked"`, `lack "link"`)
+	f.run(t, "", "job results --out-dir unasked unasked").has(t, 0)
+	f.wantTree(t, "unasked", want)
+	f.run(t, "", "run --id unasked --out-dir unasked-again "+line, script).has(t, 0, "keeps 2 earlier results")
+	f.wantTree(t, "unasked-again", want)
+	f.run(t, "", "run --id unasked --keep-files=false "+line, script).has(t, exitRefused, "choice of keeping")
+	f.run(t, "", "run --reuse --out-dir unasked-reused "+line, script).has(t, 0, "reused 2 inputs")
+	f.wantTree(t, "unasked-reused", want)
+
+	f.run(t, "", "run --keep-files=false -- touch unwanted").prints(t, "")
+	f.run(t, "", "run --reuse -- touch unwanted").has(t, 0, "reused 1 input")
+	f.run(t, "", "run --id wanted --reuse --out-dir wanted -- touch unwanted").has(t, 0, "wrote 1 file ")
+	f.run(t, "", "run --id wanted --reuse -- touch unwanted").has(t, 0, "keeps 1 earlier result")
+}
+
+func (f commandFarm) testFilesOfTheUser(t *testing.T) {
+	writeTree(t, f.dir, map[string]string{"mine/rows": "monday", "mine/copy": "product"})
+	f.run(t, "", "run --shell --", "printf product >copy").has(t, 0)
+	f.run(t, "", "run --id mine --out mine.txt --out-dir mine --shell --", "printf new | tee rows copy").has(t, exitRefused, "farm job results --out-dir mine --overwrite mine")
+	f.wantTree(t, "mine", map[string]string{"rows": "monday", "copy": "new", "farm-conflicts/input-0/rows": "new"})
+	wantFile(t, filepath.Join(f.dir, "mine.txt"), "new")
+	f.run(t, "", "job results --out-dir mine --overwrite mine").prints(t, "new")
+	wantFile(t, filepath.Join(f.dir, "mine/rows"), "new")
+
+	f.run(t, "", "run --out-dir mine -- sh -c", "printf more >>rows").has(t, exitUsage, `appends to "mine/rows"`)
+	for range 2 {
+		f.run(t, "", "run --id appends --out-dir mine --shell --", "printf first >>log").has(t, 0)
+	}
+	f.run(t, "", "run --file mine/rows --out-dir mine --shell --", "printf er >>rows").has(t, 0)
+	wantFile(t, filepath.Join(f.dir, "mine/rows"), "newer")
 }

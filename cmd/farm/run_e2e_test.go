@@ -97,6 +97,7 @@ func TestRun(t *testing.T) {
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
 		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers, "PrivateFolder": f.testPrivateFolder,
 		"Conflicts": f.testConflicts, "Discarded": f.testDiscarded, "FailedRuns": f.testFailedRuns, "Retry": f.testRetry, "InPlace": f.testInPlace,
+		"DefaultFiles": f.testDefaultFiles, "FilesOfTheUser": f.testFilesOfTheUser,
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits, "ReuseWithEditedTable": f.testReuseWithEditedTable,

@@ -128,7 +128,7 @@ func (f commandFarm) testReuse(t *testing.T) {
 	// Each run prints its own ID, which shows where a result comes from.
 	const script = `echo $FARM_TASK; echo made >{n}.made; echo said >&2`
 	run := func(flags string) commandResult { return f.run(t, "", "run "+flags+" --shell --", script) }
-	run("--id plain --grid n=1,2").prints(t, "plain.0\nplain.1\n")
+	run("--id plain --keep-files=false --grid n=1,2").prints(t, "plain.0\nplain.1\n")
 	moved := run("--id moved --reuse --memory 1GiB --grid n=3,2,1")
 	moved.prints(t, "moved.0\nplain.1\nplain.0\n")
 	moved.has(t, 0, "said\nsaid\n", "discarded", "reused 2 inputs, computed 1\n")
@@ -329,8 +329,8 @@ func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
 	wantFile(t, f.dir+"/stale/in.last", "new")
 
 	// A newer result without files hides an older one with files.
-	const which = " --grid n=1 --shell -- echo $FARM_TASK stale{n}"
+	const which = " --grid n=1 --shell -- echo $FARM_TASK stale{n}; touch made"
 	f.run(t, "", "run --id older --keep-files"+which).has(t, 0)
-	f.run(t, "", "run --id newer"+which).has(t, 0)
+	f.run(t, "", "run --id newer --keep-files=false"+which).has(t, 0)
 	f.run(t, "", "run --id newest --reuse --keep-files"+which).prints(t, "newest.0 stale1\n")
 }

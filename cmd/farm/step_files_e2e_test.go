@@ -69,7 +69,8 @@ func TestFilesOfMessagesOnARealFarm(t *testing.T) {
 	submit("kept", "--id kept --out-dir", "--keep-files")
 	f.want(0, "", "wrote", "task", "wait", "--out-dir", "kept", "kept-0")
 	f.wantFilm("kept", 1)
-	submit("lost", "/1; to get them", "")
+	submit("unasked", "--id unasked --out-dir", "")
+	submit("lost", "/1; to get them", "--keep-files=false")
 	for id, interval := range map[string]string{"ordinary": "1ms", "sprint": "1h"} {
 		submit(id, "wrote", "--rounds 25 --store-every "+interval+" --out-dir "+id)
 		f.wantFilm(id+"/"+id+"0", 25)

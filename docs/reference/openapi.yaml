@@ -412,7 +412,7 @@ components:
         inputs: {type: array, items: {nullable: true}, description: "the inputs"}
         files: {type: array, items: {type: string}, description: "files of the archive, instead of inputs: each path is one input of the command, which finds that file"}
         attach: {type: array, items: {type: string}, description: "members of each input that name a file of the archive, which the command finds for that input"}
-        keep_files: {type: boolean, description: "whether farm keeps the files that the command creates"}
+        keep_files: {type: boolean, description: "whether farm keeps the files that the command creates. Without this member it keeps them within half of its space for files"}
         keep_failed_files: {type: boolean, description: "like keep_files, but also for failed runs"}
         reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work"}
         speculate: {type: boolean, description: "whether a slow input gets a second attempt on an idle worker, as with --speculate"}

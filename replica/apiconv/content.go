@@ -144,6 +144,7 @@ func keepBody(old *scheduler.Schedule, c *scheduler.PutSchedule) {
 	}
 	if !c.Replace && len(otherWork(old.Task.Body, c.Task.Body)) == 0 { // the notation of JSON does not count
 		b.Input, b.Inputs, b.Originals = a.Input, a.Inputs, a.Originals
+		b.KeepFiles, b.Leftovers = a.KeepFiles, a.Leftovers
 	}
 	if proto.Equal(&a, &b) {
 		c.Task.Body = old.Task.Body
@@ -162,7 +163,7 @@ func otherWork(old, asked []byte) []string {
 		difference{"handler", a.Handler != b.Handler},
 		difference{"command line", !slices.Equal(a.Argv, b.Argv)},
 		difference{"environment variables", !slices.Equal(a.Env, b.Env)},
-		difference{"choice of keeping output files", a.KeepFiles != b.KeepFiles || a.KeepFailedFiles != b.KeepFailedFiles},
+		difference{"choice of keeping output files", !sameFileChoice(&a, &b)},
 		difference{"input", !sameJSON(a.Input, b.Input)},
 		difference{"inputs", !sameInputs(&a, &b)},
 		difference{"arguments", !maps.Equal(a.Args, b.Args)},

@@ -34,11 +34,13 @@ var notCompared = map[string]string{
 	"Work.file_attributes": "it depends on the workers at the time of the request",
 	"Work.folders":         "the job itself creates such folders",
 	"Work.exported":        "it follows from the command line and the environment of the client",
+	"Work.leftovers":       "stored work lacks the default, and must continue",
 
 	"JobSpec.default_engine":    "as in Work; a map states it as its engine too, which gives the warning",
 	"JobSpec.parameters":        "they follow from the program",
 	"JobSpec.file_attributes":   "a client takes it from the existing job",
 	"JobSpec.fold_matches_keys": "the leader sets it, and a job of release 0.11 continues without it",
+	"JobSpec.leftovers":         "as in Work; the client refuses to discard the files of a job that keeps them",
 	"JobSpec.attached":          "the state has it apart from the body, see otherAttachments",
 }
 

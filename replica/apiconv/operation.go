@@ -238,10 +238,14 @@ func openJob(q *api.OpenJob) *Operation {
 		}
 		spec := q.Spec
 		c.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
-		if spec.Attached != nil || c.Fold != "" {
+		lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && s.Level < scheduler.DefaultFiles
+		if spec.Attached != nil || c.Fold != "" || lacksDefault {
 			spec = proto.CloneOf(spec)
 			spec.Attached = nil // the state has the manifests only once
 			spec.FoldMatchesKeys = c.Fold != ""
+		}
+		if lacksDefault { // the job must not claim to keep files
+			spec.Leftovers = api.LeftoversOf(spec.Kind, false)
 		}
 		if c.Body, err = proto.Marshal(spec); err != nil {
 			return nil, fmt.Errorf("cannot encode the job: %w", err)

@@ -88,11 +88,16 @@ func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.Open
 	if task.Job != "" || len(c.Group) == 0 || task.Namespace != c.Group[0] {
 		return nil, errors.New("the task of a step has no job, and names the first namespace of the group")
 	}
-	if x := s.StepInfo(c.ID, s.Token(by)); x != nil && x.Task != nil {
+	x := s.StepInfo(c.ID, s.Token(by))
+	hasLoop := x != nil && x.Task != nil
+	if hasLoop {
 		task = withEngineOf(x.Task, task)
 	}
 	if c.Task, err = Submit(task); err != nil {
 		return nil, err
+	}
+	if hasLoop && !c.Resume && differsOnlyInDefault(x.Task.Body, c.Task.Body) { // the scheduler compares the bytes
+		c.Task.Body = x.Task.Body
 	}
 	if len(task.Work.Args) > 0 {
 		err = CheckArguments(s, c.Task, task.Work.Args, by)
@@ -157,7 +162,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 	var work api.Work
 	if proto.Unmarshal(x.Task.Body, &work) == nil {
 		v.Work = text.Clip(cmp.Or(work.Call, work.Source), maxLoopWork)
-		v.KeepsFiles = work.KeepFiles
+		v.KeepsFiles = work.KeepsFiles()
 	}
 	return v
 }

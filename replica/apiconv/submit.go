@@ -31,6 +31,9 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if s.AfterWhen != "" && !slices.Contains(conditionNames, s.AfterWhen) {
 		return nil, fmt.Errorf("unknown condition %s for the dependencies: use all, any or finished", names.Quote(s.AfterWhen))
 	}
+	if s.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED {
+		s.Work.Leftovers = s.Leftovers
+	}
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(s.Work) // deterministic, because the scheduler compares bodies
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the task: %w", err)

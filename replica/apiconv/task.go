@@ -277,7 +277,7 @@ func InspectedJob(j *scheduler.Job) *api.Job {
 	if proto.Unmarshal(j.Body, &spec) == nil {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
 			Parameters: spec.Parameters, FileAttributes: spec.FileAttributes, Attached: attachedSizes(j.Attached), Here: spec.Here,
-			KeepFailedFiles: spec.KeepFailedFiles, FoldCall: spec.FoldCall}
+			KeepFailedFiles: spec.KeepFailedFiles, Leftovers: spec.Leftovers, FoldCall: spec.FoldCall}
 	}
 	return v
 }

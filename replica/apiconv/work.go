@@ -83,6 +83,9 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 		}
 	}
 	w.Files = nil
+	if kindOf(t.Options).Has(kinds.KeptFiles) {
+		w.Leftovers = cmp.Or(w.Leftovers, spec.Leftovers)
+	}
 	w.Inputs, w.Originals = batches.Given(w), nil
 	return v, nil
 }

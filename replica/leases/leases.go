@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -68,6 +69,8 @@ type Roster struct {
 	// Delays reports whether the leader is still handling a message of a worker, and so hears no
 	// further one. link is nil for a worker without a session. Delays can be nil.
 	Delays func(worker string, link Link) bool
+	// DefaultSpace is the newest result of scheduler.FileSpace.ForDefault. It needs no lock.
+	DefaultSpace atomic.Uint64
 
 	patience    patience
 	pace        farmPace
@@ -84,7 +87,9 @@ type Roster struct {
 // New returns the Roster of a node that does not lead yet.
 func New(t Times) *Roster {
 	sessions := map[string]*Session{}
-	return &Roster{times: t, sessions: sessions, sprints: newSprintTable(sessions, time.Time{})}
+	r := &Roster{times: t, sessions: sessions, sprints: newSprintTable(sessions, time.Time{})}
+	r.DefaultSpace.Store(scheduler.MaxDefaultFileBytes) // until the disks are known
+	return r
 }
 
 // WatchNodes sets a function that reports whether a node has not answered this one for
@@ -264,7 +269,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	}
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
-		formerCopies: map[string]time.Time{}, sprints: r.sprints}
+		formerCopies: map[string]time.Time{}, sprints: r.sprints, defaultSpace: &r.DefaultSpace}
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
@@ -326,6 +331,8 @@ type Session struct {
 	host  uint64        // see api.Hello.Host
 
 	drainTimeout int64 // see scheduler.Worker.DrainTimeout
+
+	defaultSpace *atomic.Uint64 // Roster.DefaultSpace
 
 	sprints  *sprintTable // shared with the Roster
 	arriving arrivingAnswer
@@ -585,6 +592,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		if a.Kind != "" {
 			a.By, a.Grants = t.Requester(), kinds.GrantsIn(t.Needs())
 			a.Cluster = s.Cluster()
+			x.permitDefaultFiles(s, t, a)
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Requirements())
 	}

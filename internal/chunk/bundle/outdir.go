@@ -28,6 +28,10 @@ const maxUnpublished = 4096
 // OutDir follows the links to folders that it finds. They are the user's own, because a bundle cannot contain a link.
 // It never writes into the data folder of a farm, and treats such a name as a conflict.
 type OutDir struct {
+	// Overwrite lets a bundle replace any file. Products can be nil. Set both before the first Write; see replace.go.
+	Overwrite bool
+	Products  Products
+
 	path    string
 	staging *staging
 
@@ -46,6 +50,8 @@ type OutDir struct {
 	// Only the goroutine that publishes uses these fields.
 	places  places
 	fence   *fence
+	ledger  ledger
+	search  productSearch
 	written map[version]claim   // finds two names of one file, as with links or a disk that ignores case
 	folders map[string]bool     // paths of those that have new names
 	distant map[uint64]*staging // for each other file system that has received files
@@ -54,10 +60,11 @@ type OutDir struct {
 // staged is an entry that waits for its place.
 type staged struct {
 	Entry
-	origin Origin
-	temp   string // empty for a folder
-	sum    contentSum
-	exists bool // the folder has an equal file with its name, which can stay
+	origin   Origin
+	temp     string // empty for a folder
+	sum      contentSum
+	checksum checksum
+	exists   bool // the folder has an equal file with its name, which can stay
 }
 
 // OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process from it. private
@@ -79,8 +86,8 @@ func OpenOutDir(path string, private ...string) (*OutDir, error) {
 	return d, nil
 }
 
-// Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace existing files and
-// links to files. Write has no effect if it cannot read the bundle. It also fails if the file of an earlier
+// Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace the existing files
+// that replace.go permits. Write has no effect if it cannot read the bundle. It also fails if the file of an earlier
 // call could not be put into its place.
 func (d *OutDir) Write(o Origin, r *Reader) error {
 	var files []staged
@@ -121,7 +128,7 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	f.temp = d.staging.newName()
 	temp, hash := f.Entry, newSum()
 	temp.Name = f.temp
-	err := create(d.staging.root, temp, io.TeeReader(content, hash), true)
+	err := create(d.staging.root, temp, io.TeeReader(content, io.MultiWriter(hash, &f.checksum)), true)
 	f.sum = contentSum(hash.Sum64())
 	return err
 }
@@ -206,9 +213,13 @@ func (d *OutDir) publish(files []staged) (done Delivery, first error) {
 	if err := d.staging.sync(temps); err != nil {
 		return done, fmt.Errorf("cannot write into %s: %w", d.path, err)
 	}
+	var written []fact
 	for i := range files {
 		f := &files[i]
 		name := d.place(f, &done)
+		if name == f.Name && !d.mayTakeName(f) {
+			name = done.divert(Conflict{Origin: f.origin, Name: f.Name, Existing: true})
+		}
 		if name == "" {
 			_ = d.staging.root.Remove(f.temp) // Close tries again
 			continue
@@ -218,11 +229,13 @@ func (d *OutDir) publish(files []staged) (done Delivery, first error) {
 			continue
 		}
 		done.count(f.Entry)
+		written = append(written, d.factOf(name, f.checksum))
 		d.folders["."] = true
 		for parent := range Parents(name) {
 			d.folders[parent] = true
 		}
 	}
+	record(written)
 	return done, first
 }
 
@@ -347,6 +360,9 @@ func (d *OutDir) Flush() (Delivery, error) {
 // Close flushes, makes the names durable, and removes the temporary files. No other call may be in progress.
 func (d *OutDir) Close() error {
 	_, err := d.Flush()
+	if d.search.stop != nil {
+		d.search.stop()
+	}
 	folders := slices.Collect(maps.Keys(d.folders))
 	if len(d.distant) == 0 {
 		err = cmp.Or(err, d.staging.sync(folders))

@@ -189,10 +189,12 @@ func TestOutDirReplacesOnlyFiles(t *testing.T) {
 		{Name: "pipe", Size: 1}: "a named pipe has that name", {Name: "folder", Size: 1}: "a folder has that name", {Name: "folder/x/y", Size: 1}: "not a directory",
 	} {
 		d := openOut(t, dir)
+		d.Overwrite = true
 		must(t, writeOut(d, "A", e))
 		expectError(t, d.Close(), want, fmt.Sprintf("%q of A", e.Name))
 	}
 	d := openOut(t, dir)
+	d.Overwrite = true
 	must(t, writeOut(d, "A", Entry{Name: "hard", Size: 1}, Entry{Name: "link", Size: 1}), d.Close())
 	expectTree(t, dir, tree{"folder/x": "", "hard": "A", "link": "A"})
 	expectTree(t, outside, tree{"file": "old"})

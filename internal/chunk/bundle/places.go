@@ -27,19 +27,21 @@ const (
 
 // Origin is the input or task that has created a bundle.
 type Origin struct {
-	Text   string // for messages, as in `input 3 ("a.jpg")`
-	Folder string // its own folder in ConflictFolder and FailedFolder
-	Failed bool   // its files are no results, and belong below FailedFolder
-	Reused bool   // it has the result of an earlier task
+	Text      string // for messages, as in `input 3 ("a.jpg")`
+	Folder    string // its own folder in ConflictFolder and FailedFolder
+	Task, Job string // their IDs, for the files that Sent has recorded; can be empty
+	Failed    bool   // its files are no results, and belong below FailedFolder
+	Reused    bool   // it has the result of an earlier task
 	// Replaces lets its files replace earlier files with their names, as a later round of a loop does.
 	Replaces bool
 }
 
 // Conflict is an entry that cannot have its own name.
 type Conflict struct {
-	Origin Origin
-	Name   string // in its bundle
-	Holder string // Origin.Text of the input that has the name; empty if farm has it
+	Origin   Origin
+	Name     string // in its bundle
+	Holder   string // Origin.Text of the input that has the name; empty if farm has it
+	Existing bool   // a file of the user has the name, and Holder is empty
 }
 
 // Path returns the name that the entry gets instead.
@@ -139,7 +141,7 @@ func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
 		p[e.Name] = claim{owner: o.Text, sum: sum}
 		return e.Name
 	}
-	return d.divert(Conflict{o, e.Name, c.owner})
+	return d.divert(Conflict{Origin: o, Name: e.Name, Holder: c.owner})
 }
 
 // divert adds a conflict, and returns its path.

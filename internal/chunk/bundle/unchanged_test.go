@@ -37,6 +37,7 @@ func TestReusedFilesStay(t *testing.T) {
 			must(t, err)
 			d, err := OpenOutDir(to)
 			must(t, err)
+			d.Overwrite = true
 			must(t, d.Write(o, r), d.Close())
 			info, err := os.Stat(filepath.Join(to, "index"))
 			must(t, err)

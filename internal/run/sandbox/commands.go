@@ -324,7 +324,7 @@ func (t *Tree) follow(c *Commands, name string) {
 		if n.Ended {
 			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
 			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
-			t.exit.CutShort, t.exit.Warned = n.CutShort, n.Warned
+			t.exit.CutShort, t.exit.Unfinished, t.exit.Warned = n.CutShort, n.Unfinished, n.Warned
 			if n.Exceeded == killLimit { // the pair would take the survivor for a part of the next command
 				p.abandon()
 				return

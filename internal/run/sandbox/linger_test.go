@@ -3,6 +3,7 @@
 package sandbox
 
 import (
+	"os/exec"
 	"testing"
 	"time"
 )
@@ -22,9 +23,21 @@ func TestRemainingProcesses(t *testing.T) {
 	} {
 		cmd := m.script(newOutput(t), k.script)
 		cmd.Linger = k.linger
-		if exit := must(must(c.Start(cmd)).Wait()); exit.Code != 0 || exit.CutShort != k.cutShort {
+		if exit := must(must(c.Start(cmd)).Wait()); exit.Code != 0 || exit.CutShort != k.cutShort || exit.Unfinished != k.cutShort {
 			t.Errorf("%s: %v, cut short: %t", k.script, exit, exit.CutShort)
 		}
+	}
+}
+
+func TestIdleDaemonIsNoUnfinishedWork(t *testing.T) {
+	if _, err := exec.LookPath("setsid"); err != nil {
+		t.Skip("the system has no setsid")
+	}
+	m := newMachine(t)
+	cmd := m.script(newOutput(t), "setsid sh -c 'sleep 3600 &'")
+	cmd.Linger = Linger{Idle: 100 * time.Millisecond, Most: time.Hour}
+	if exit := must(must(m.commands(t, true).Start(cmd)).Wait()); !exit.CutShort || exit.Unfinished {
+		t.Errorf("cut short: %t, unfinished: %t", exit.CutShort, exit.Unfinished)
 	}
 }
 

@@ -53,6 +53,7 @@ type news struct {
 	Ended       bool // no process is left, and the next fields are valid
 	Status      syscall.WaitStatus
 	CutShort    bool
+	Unfinished  bool
 	Exceeded    limit
 	Fault       fault
 	Deviations  confine.Deviations
@@ -187,6 +188,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 		<-r.started
 		if grace == nil {
 			last.CutShort = last.Lingers
+			last.Unfinished = last.Lingers && (rest.worked || r.hasGroup())
 			s.terminate()
 		} else if limit >= r.Grace {
 			return
@@ -249,6 +251,9 @@ func (s *supervisor) run(o order) (goOn bool) {
 	return goOn && s.link.send(last) == nil
 }
 
+// hasGroup reports whether a process remains in the process group of the first one. A daemon leaves that group.
+func (r *running) hasGroup() bool { return r.first > 0 && unix.Kill(-r.first, 0) == nil }
+
 // warn carries out an order with Warn, and reports whether a process has got the signal.
 func (r *running) warn(o order) bool {
 	<-r.started
@@ -268,16 +273,17 @@ func (r *running) warn(o order) bool {
 // remainder has the times of the processes that a command has left.
 type remainder struct {
 	Linger
-	since time.Time
-	cpu   time.Duration // of the command, at the start of the present period
+	since  time.Time
+	cpu    time.Duration // of the command, at the start of the present period
+	worked bool          // in the last period
 }
 
 // extend returns the end of a further period for processes that have worked in the last one, and otherwise nil.
 func (m *remainder) extend(cpu time.Duration) <-chan time.Time {
 	const workShare = 20 // a server that only polls uses less than this part of the time
-	worked, left := cpu-m.cpu > m.Idle/workShare, m.Most-time.Since(m.since)
-	m.cpu = cpu
-	if !worked || left <= 0 {
+	left := m.Most - time.Since(m.since)
+	m.worked, m.cpu = cpu-m.cpu > m.Idle/workShare, cpu
+	if !m.worked || left <= 0 {
 		return nil
 	}
 	return time.After(min(m.Idle, left))

@@ -224,3 +224,6 @@ func WorkerView(s *scheduler.State, w *scheduler.Worker, a leases.Connection) *a
 	}
 	return v
 }
+
+// DefaultSpace returns leases.Roster.DefaultSpace.
+func (d *Dispatcher) DefaultSpace() *atomic.Uint64 { return &d.roster.DefaultSpace }

@@ -199,6 +199,9 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 					d.traceChildren(s, c)
 				})
 			}
+			if c.Files != nil {
+				d.store.FSM.View(func(s *scheduler.State) { apiconv.MarkDefaultFiles(s, c, d.DefaultSpace().Load()) })
+			}
 			if apiconv.MayDivide(c) {
 				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 			}

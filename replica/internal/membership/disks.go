@@ -60,7 +60,11 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	defer n.disks.checking.Unlock()
 	n.disks.set(n.store.ID, n.folder.ReadDisk(n.store.FSM, n.log))
 	var before string
-	n.store.FSM.View(func(s *scheduler.State) { before = s.Full() })
+	usable := n.usableByMajority()
+	n.store.FSM.View(func(s *scheduler.State) {
+		before = s.Full()
+		n.DefaultSpace.Store(s.FileSpace().ForDefault(usable))
+	})
 	reason := n.describeFullDisks(before != "")
 	if reason != "" {
 		n.freeFiles(ctx)
@@ -130,6 +134,13 @@ func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
 	}
 	slices.Sort(lacks)
 	return lacks[voters/2]
+}
+
+// usableByMajority returns the bytes that most voters can still store before the farm refuses work. It is huge if too
+// few voters answer.
+func (n *Members) usableByMajority() uint64 {
+	const plenty = 1 << 62
+	return plenty - min(n.lackOfMajority(func(needed uint64) uint64 { return needed + plenty }), plenty)
 }
 
 // describeFullDisks returns a description of the nodes without space if the remaining voters

@@ -40,6 +40,9 @@ const promoteEvery = 200 * time.Millisecond
 // their versions, clocks and disks.
 type Members struct {
 	api.UnimplementedPeersServer
+	// DefaultSpace gets scheduler.FileSpace.ForDefault from each CheckDisks. Set it before the node starts.
+	DefaultSpace *atomic.Uint64
+
 	cfg    Config
 	store  *raftstore.Store
 	folder *folder.Folder

@@ -84,7 +84,7 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 				x.LeastRoom = store.SpaceToResume(x.LeastRoom)
 			}
 		}
-		v.FileRoom = min(s.FileRoom(), usableDiskSpace(v.Nodes))
+		v.FileRoom = min(s.FileSpace().Room(), usableDiskSpace(v.Nodes))
 		c := s.Counts()
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")

@@ -186,3 +186,12 @@ func (a Attachments) AddTo(msg *api.Submit) {
 		msg.Work.Argv = CommandLine(msg.Work.Argv, msg.Work.Argv[0])
 	}
 }
+
+// RecordSent lets the task or job that has accepted the attachments write its files over the shared ones.
+func (a Attachments) RecordSent(receiver string) {
+	var sent bundle.Sent
+	for _, p := range a.Parcels {
+		sent.Add(receiver, p.List)
+	}
+	sent.Record()
+}

@@ -37,7 +37,7 @@ type Output struct {
 
 // Run takes a map through all stages. It returns no error after Yield has returned false.
 func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.Progress, out Output) error {
-	delivery, err := deliver.Open(farm, out.Deliver, m.Spec.KeepFiles)
+	delivery, err := deliver.Open(ctx, farm, out.Deliver, m.Spec.KeepFiles)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func Results(ctx context.Context, farm record.Farm, id string, keepInputs bool, 
 	if err != nil {
 		return err
 	}
-	delivery, err := deliver.Open(farm, out.Deliver, job.Spec.GetKeepFiles())
+	delivery, err := deliver.Open(ctx, farm, out.Deliver, job.Spec.KeepsFiles())
 	if err != nil {
 		return err
 	}

@@ -183,7 +183,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if err != nil {
 		return none, err
 	}
-	if !a.Work.KeepFiles {
+	if a.DiscardsFiles() {
 		folder.Count(x.wanted, &a.Lost)
 	}
 	folder.CountHome(x.wanted, &a.Lost)
@@ -244,7 +244,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	x.attempt.Unwatch(exit.CPU)
 	x.Agent.Unlock()
 	if exit.CutShort {
-		x.noteCutShort(output)
+		output.Append("farm: the command has left processes in the background, and farm has ended them")
 	}
 	note, outOfMemory := explainByMemory(exit, killsSince(killsBefore, exit))
 	if note != "" {
@@ -259,7 +259,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	if exit.Exceeded == nil || witness.Signalled() {
 		err = x.attempt.CheckSignals(x.ctx, witness, endingOf(exit), time.Since(began))
 	}
-	return cmp.Or(err, x.checkWarning(exit), outdated, outOfMemory, x.checkExit(exit))
+	return cmp.Or(err, x.checkWarning(exit), outdated, outOfMemory, x.checkExit(exit), x.checkBackground(exit))
 }
 
 // noteCauses adds a line to standard error for each way in which its folders or the sandbox have affected a command. It
@@ -286,10 +286,19 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 	return tree.Outdated(messages)
 }
 
-// noteCutShort tells the user that farm has ended processes of the command. The notice also arrives if standard error does not.
-func (x *execution) noteCutShort(output *subprocess.Output) {
-	output.Append("farm: the command has left processes in the background, and farm has ended them")
-	x.attempt.Notice = "warning: farm has ended processes that a command had left, so their output can be incomplete; let the command wait for them or end them"
+// checkBackground returns the error of a command whose background jobs farm has ended. They may have been a server that
+// nobody needs any more, or the writer of the result, and only the user knows which.
+func (x *execution) checkBackground(exit sandbox.Exit) error {
+	if !exit.Unfinished {
+		return nil
+	}
+	f := &outcome.Failure{Kind: outcome.Exit, Permanent: true, Message: "the command has left unfinished processes in the background",
+		Advice: `end its script with "wait" if their work matters, and otherwise stop them, as with "kill $!"`}
+	if x.attempt.Leftovers() == api.Leftovers_LEFTOVERS_UNSTATED { // stored work keeps its result
+		x.attempt.Notice = "warning: " + f.Text()
+		return nil
+	}
+	return fail(f)
 }
 
 // wait waits for the end of a command. It stops the command after its timeout, or when it can have no result any more.

@@ -248,7 +248,9 @@ func (c *exchange) handle(t byte, body []byte) error {
 			return frame.ErrInvalid
 		}
 		defer c.files.mu.Unlock()
-		c.countLostFiles()
+		if f := c.countLostFiles(); f != nil {
+			return &refusal{failure: f}
+		}
 		err := c.attempt.CheckFolder(c.folder, nil)
 		if err == nil {
 			err = c.attempt.PrepareAgain(c.ctx, c.cfg.Dir, c.ownFolder(), c.contents())

@@ -252,7 +252,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			err = x.attempt.CheckFolder(x.process.folder, err)
 		}
 		if f == nil && err == nil {
-			x.countFiles()
+			f = x.countFiles()
 		}
 		switch {
 		case errors.Is(err, errStale): // only the first process comes from the pool, and see checkKeeping
@@ -294,24 +294,27 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	return x.attempt.CheckSignals(x.ctx, p.witness, runner.Failed, ran)
 }
 
-// countFiles counts the files that a successful exchange has left in the private folder and in HOME.
-func (x *execution) countFiles() {
+// countFiles counts the files that a successful exchange has left in the private folder and in HOME. It returns the
+// failure of runner.Attempt.CountLost.
+func (x *execution) countFiles() (f *outcome.Failure) {
 	p := x.process
 	if !p.tidy {
-		x.countLostFiles()
+		f = x.countLostFiles()
 	}
 	// A process that delivers letters looks at HOME itself, and ends after a call that adds an entry.
 	isHomeWatched := x.attempt.InSprint && p.knowsLetters && p.requests > 1 && p.death == nil
 	if !isHomeWatched {
 		p.folder.CountHome(x.ctx, &x.attempt.Lost)
 	}
+	return f
 }
 
 // countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch of the folder.
-func (x *execution) countLostFiles() {
-	if !x.attempt.Work.KeepFiles {
-		x.process.ownFolder().Count(x.ctx, &x.attempt.Lost)
+func (x *execution) countLostFiles() *outcome.Failure {
+	if !x.attempt.DiscardsFiles() {
+		return nil
 	}
+	return x.attempt.CountLost(x.ctx, x.process.ownFolder())
 }
 
 // contents returns the files and links of the private folder.

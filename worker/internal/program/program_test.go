@@ -145,7 +145,7 @@ func TestTaskNamesAFileThatItLoses(t *testing.T) {
 	tier.Nightly(t)
 	u := use(t, sample)
 	for inputs, want := range map[string]string{"": "", "temp,remove,chdir": "", "change": "d/f", "change,,": "d/f", ",change": "d/f"} {
-		task := tasks.Task{Call: "Soil", Files: map[string][]byte{"d/f": []byte("x")}}
+		task := tasks.Task{Call: "Soil", Files: map[string][]byte{"d/f": []byte("x")}, DiscardFiles: true}
 		for in := range strings.SplitSeq(inputs, ",") {
 			task.Inputs = append(task.Inputs, encode(in)...)
 		}

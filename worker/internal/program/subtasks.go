@@ -225,6 +225,7 @@ func (x *execution) addProgram(m *api.Submit) {
 	}
 	if m.Job == "" {
 		m.Attached = &api.Attachments{Program: x.attached.Program, Shared: shared}
+		m.Leftovers = x.attempt.Leftovers()
 		return
 	}
 	m.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()

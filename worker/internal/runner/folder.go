@@ -79,15 +79,50 @@ func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
 	return cmp.Or(f.Verify(), err)
 }
 
+// Leftovers returns the choice of the task, or else that of its job.
+func (r *Attempt) Leftovers() api.Leftovers {
+	return cmp.Or(r.Work.Leftovers, r.JobSpec.GetLeftovers())
+}
+
+// keepsByDefault reports whether the farm wants the created files although nobody has asked for them.
+func (r *Attempt) keepsByDefault() bool {
+	return !r.Work.KeepFiles && r.Assign.DefaultFileRoom > 0 && r.Leftovers() == api.Leftovers_LEFTOVERS_KEEP
+}
+
+func (r *Attempt) isBatch() bool { return len(r.Work.Inputs) > 1 && !r.Work.IsMessage }
+
+// DiscardsFiles reports whether the report cannot have the created files. That of a batch never can, because files
+// belong to one input.
+func (r *Attempt) DiscardsFiles() bool {
+	return !r.Work.KeepFiles && (!r.keepsByDefault() || r.isBatch())
+}
+
+// CountLost counts the created files of an attempt that discards them. It returns a failure for a batch that
+// must not lose them. The farm then divides the batch, and each of its inputs keeps its files.
+func (r *Attempt) CountLost(ctx context.Context, f *workdir.Folder) *outcome.Failure {
+	before := r.Lost.Count
+	f.Count(ctx, &r.Lost)
+	if r.Lost.Count == before || !r.keepsByDefault() || !r.Work.Divisible {
+		return nil
+	}
+	return &outcome.Failure{Kind: outcome.Limit, Message: "a batch of inputs cannot keep created files", Advice: "add --keep-files or --keep-files=false"}
+}
+
 // collection returns the options for the files of the attempt. The process of a program outlasts its call.
 func (r *Attempt) collection() workdir.Collection {
-	return workdir.Collection{Large: true, Ended: r.Assign.Kind == string(kinds.Command), Named: r.Assign.Step != nil}
+	how := workdir.Collection{Large: true, Ended: r.Assign.Kind == string(kinds.Command), Named: r.Assign.Step != nil, SkipsSpecial: true}
+	if r.keepsByDefault() {
+		how.Room = r.Assign.DefaultFileRoom
+	}
+	return how
 }
 
 // Collect adds the files that the code has created to a report from Seal. After an error, the caller must call ReportError.
 func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) error {
-	if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
-		return err
+	if r.Work.KeepFiles {
+		if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
+			return err
+		}
 	}
 	how := r.collection()
 	how.Parked = r.IsLetter()
@@ -95,15 +130,33 @@ func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Fold
 		report.Release()
 		report.Release, r.Reserved = nil, 0
 	}
-	if err := dir.WithSpace(ctx, f, func() error { return f.Collect(ctx, report, how) }); err != nil {
-		return r.CheckFolder(f, err)
+	err := dir.WithSpace(ctx, f, func() error { return f.Collect(ctx, report, how) })
+	if err != nil {
+		return r.CheckFolder(f, r.adviseOnDefault(err))
 	}
-	err := r.CheckFolder(f, nil)
+	if r.keepsByDefault() {
+		if report.Files == nil { // most work creates nothing, and must not pay for the default
+			return nil
+		}
+		err = f.CheckSpace()
+	}
+	err = r.CheckFolder(f, err)
 	if err != nil && report.Release != nil {
 		report.Release()
 		r.Reserved = 0
 	}
 	return err
+}
+
+// adviseOnDefault tells a user who has not asked for the files how to do without them.
+func (r *Attempt) adviseOnDefault(err error) error {
+	e, isRefusal := errors.AsType[*workdir.TaskError](err)
+	if !isRefusal || !r.keepsByDefault() {
+		return err
+	}
+	f := outcome.FailureOf(outcome.Limit, e, e.Permanent)
+	f.Advice = kinds.DefaultFilesAdvice
+	return TaskError{f}
 }
 
 // CollectFailed is Collect for a report with a failure. It does nothing unless that failure ends a task which keeps such

@@ -48,7 +48,7 @@ func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 
 // KeepsFiles reports whether the files that the code has created belong into a sealed report.
 func (r *Attempt) KeepsFiles(report attempts.Report) bool {
-	return report.Ending == api.Ending_SUCCESS && r.Work.KeepFiles
+	return report.Ending == api.Ending_SUCCESS && !r.DiscardsFiles()
 }
 
 // TaskError is an error for which the task fails.

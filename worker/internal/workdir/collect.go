@@ -15,6 +15,7 @@ import (
 
 	"farm/internal/chunk/bundle"
 	"farm/internal/run/agent/attempts"
+	"farm/internal/work/kinds"
 )
 
 // memoryBytes is the greatest size of a bundle that waits in memory for its upload.
@@ -33,14 +34,26 @@ type Collection struct {
 	Named bool // the report gets Outcome.FileNames and FileEntries
 	// Parked means that further calls come before the upload. The bundle then takes no space of the spools, for which they would wait.
 	Parked bool
+	// SkipsSpecial leaves out links, sockets and pipes, instead of refusing them. The report gets a notice about a link.
+	SkipsSpecial bool
+	Room         uint64 // greatest size of the bundle; 0: the usual limits
 }
 
 // Collect adds the files that the call has created or changed to its report. The folder is free
 // afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
 func (f *Folder) Collect(ctx context.Context, r *attempts.Report, how Collection) error {
-	c := collector{Folder: f, ctx: ctx, ended: how.Ended, index: bundle.Index{Small: !how.Large}}
-	if err := c.list(); err != nil || len(c.found) == 0 {
+	c := collector{Folder: f, ctx: ctx, ended: how.Ended, skipsSpecial: how.SkipsSpecial, index: bundle.Index{Small: !how.Large}}
+	if err := c.list(); err != nil {
 		return err
+	}
+	if c.skippedLink != "" && r.Outcome.Notice == "" {
+		r.Outcome.Notice = fmt.Sprintf("the created files lack %.200q, because farm keeps no symbolic links", c.skippedLink)
+	}
+	if len(c.found) == 0 {
+		return nil
+	}
+	if size := uint64(c.index.Size()); how.Room > 0 && size > how.Room {
+		return taskErrorf("%s", kinds.NoRoomForFiles(size, how.Room))
 	}
 	if how.Named {
 		r.Outcome.FileNames, r.FileEntries = bundle.HashOfNames(c.index.Entries()), c.index.Entries()
@@ -85,6 +98,9 @@ type collector struct {
 	ended   bool     // as in Collection
 	found   []output
 	index   bundle.Index
+
+	skipsSpecial bool   // as in Collection
+	skippedLink  string // the name of one link
 }
 
 // list fills found and index.
@@ -161,6 +177,11 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		}
 		return nil
 	case c.links[name] != "":
+		return nil
+	case c.skipsSpecial:
+		if s.fileType()&fs.ModeSymlink != 0 {
+			c.skippedLink = cmp.Or(c.skippedLink, name)
+		}
 		return nil
 	}
 	return advisedError(fmt.Errorf("cannot keep %q, because it is %s", name, bundle.Describe(s.fileType())),

@@ -177,7 +177,6 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 		return err
 	}
 	defer conn.Close()
-	o.WarnOfLostFiles(ctx, a.io)
 	if err := o.Build(ctx, a.io, conn); err != nil {
 		return err
 	}

@@ -10,8 +10,6 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
-	"farm/internal/base/text/present"
-	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -40,6 +38,7 @@ func (a *actions) adviseAfter(ctx context.Context, conn *connect.Connection, o *
 		a.io.Message("%s", doubt)
 	}
 	a.tellOfPlace(ctx, conn, o, run.ID, results)
+	a.tellKeptFiles(ctx, conn, run.ID, results)
 	if !o.detach {
 		a.tellOfWorkers(ctx, conn, run.ID, byRepeating)
 	}
@@ -51,11 +50,8 @@ func (a *actions) adviseSubmitted(ctx context.Context, conn *connect.Connection,
 	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
 		submitted, present.Noun(int(submitted), "input"), job.Total, present.Noun(int(job.Total), "task"), job.ID)
 	a.tellFailureLimit(job)
-	hasPrivateFolders := o.kind() == kinds.Program || (o.kind() == kinds.Command && !o.Here)
-	if o.KeepFiles {
-		a.tellKept(job.ID)
-	} else if hasPrivateFolders {
-		a.io.Message("the job discards any files that its inputs create in their private folders; --keep-files keeps them")
+	if job.KeepFiles {
+		a.io.Message(`the farm keeps any files that the inputs create; "farm job results --out-dir FOLDER %s" writes them`, job.ID)
 	}
 	a.tellIfStuck(ctx, conn, job.ID)
 	a.farm.WarnLocalFarmStops(conn)
@@ -143,16 +139,6 @@ func (a *actions) tellDetached(ctx context.Context, conn *connect.Connection, id
 	}
 }
 
-// tellOfFiles tells the user where the output files of a job are.
-func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job string) {
-	switch {
-	case o.outDir != "":
-		work.TellSaved(a.io, conn, o.outDir)
-	case o.KeepFiles:
-		a.tellKept(job)
-	}
-}
-
 // discardedText returns the number of a job's discarded files, or "" if there are none.
 func discardedText(j *tasks.Job) string {
 	files := fmt.Sprintf("%d created %s", j.DiscardedFiles, present.Noun(int(j.DiscardedFiles), "file"))
@@ -176,9 +162,4 @@ func (a *actions) tellDiscarded(j *tasks.Job) {
 	default:
 		a.io.Message("warning: job %s has discarded %s; to get the files, run the work again with --out-dir FOLDER or --keep-files", j.ID, files)
 	}
-}
-
-// tellKept names the command that writes the created files of a job.
-func (a *actions) tellKept(job string) {
-	a.io.Message("the farm keeps the created files; \"farm job results --out-dir FOLDER %s\" writes them", job)
 }

@@ -72,8 +72,8 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	}
 	if submitted, _ := run.Progress(); submitted == 0 {
 		a.io.Message("there are no inputs, so nothing ran")
-	} else {
-		a.tellOfFiles(conn, o, run.ID)
+	} else if o.outDir != "" {
+		work.TellSaved(a.io, conn, o.outDir)
 	}
 	if failed > 0 {
 		if o.FoldCall != "" { // fold the results of the other inputs

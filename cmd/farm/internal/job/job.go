@@ -201,7 +201,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 		line("keeps", "created files")
 	}
 	if files := discardedText(j); files != "" {
-		line("discarded", files+"; --keep-files keeps those in the folder of a task, but not in its HOME")
+		line("discarded", files+"; farm keeps only those in the folder of a task, and none with --keep-files=false")
 	}
 	if j.Concurrency > 0 {
 		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))
@@ -304,8 +304,8 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	if err := a.jobError(ctx, conn, j, true); err != nil {
 		return err
 	}
-	if j.KeepFiles {
-		a.tellKept(j.ID)
+	if j.KeepFiles && showsFiles(ctx, conn, j.ID) {
+		a.tellKept(j.ID, false)
 	}
 	if j.LastFold == "" {
 		return nil

@@ -35,7 +35,7 @@ func (a *actions) jobResultsCommand() *cli.Command {
 		Description: "Print one JSON value per line, or the output of each command, and wait for missing results. You can repeat the command while farm keeps the " +
 			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
 			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.\n\n" +
-			"--out-dir writes the files that the inputs have created, if the job was started with --out-dir or --keep-files.",
+			"--out-dir writes the files that the inputs have created.",
 		Flags: append(cmdline.AddrFlags(o.flags()...),
 			&cli.BoolFlag{Name: "tag", Usage: "for commands: put the input and a tab before each line of their output", Destination: &o.tag},
 			&cli.BoolFlag{Name: "stderr", Usage: "also print the standard error of each task, to standard error", Destination: &o.stderr},
@@ -56,12 +56,11 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	case err != nil:
 		return err
 	case o.outDir != "" && !j.KeepFiles:
-		return cmdline.UsageErrorf("job results: job %s has no files, because it was started without --out-dir and --keep-files", id)
+		return cmdline.UsageErrorf("job results: job %s keeps no files", id)
 	case o.tag && j.Kind != string(kinds.Command):
 		return cmdline.UsageErrorf("job results: --tag is for the output of commands; for job %s use --with-inputs", id)
-	case o.outDir == "" && j.KeepFiles:
-		a.tellKept(id)
 	}
+	o.mayBeJoined = j.Kind == string(kinds.Program)
 	o.hasFiles = j.Kind == string(kinds.Program) || j.Kind == string(kinds.Command)
 	if j.Kind == string(kinds.Command) {
 		o.display = a.commandDisplay(o.tag)
@@ -130,6 +129,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 	}
 	failed, err := results.addAll(conn.JobResultsWith(ctx, id, o.resultOptions()), o.maxFailures)
 	endBar()
+	a.tellKeptFiles(ctx, conn, id, results)
 	if err == nil {
 		err = results.commit(id)
 	}

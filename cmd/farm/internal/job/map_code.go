@@ -115,9 +115,6 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 		return fold, err
 	}
 	o.noValues = len(jsonfit.Values(sig)) == 0
-	if o.detach {
-		o.folder.WarnOfLostFiles(ctx, a.io, o.Call, o.KeepFiles, o.Grants)
-	}
 	return fold, nil
 }
 

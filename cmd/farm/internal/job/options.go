@@ -66,7 +66,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
 		work.FileFlag(&o.shared),
-		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
+		work.KeepFilesFlag(&o.KeepFiles, &o.DiscardFiles, "farm job results --out-dir"),
 		work.KeepFailedFilesFlag(&o.KeepFailedFiles),
 		work.UseFlag(&o.Grants),
 		reuseFlag(&o.Reuse),
@@ -83,7 +83,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
-	o.KeepFiles = o.KeepFiles || o.KeepFailedFiles
+	o.KeepFiles, o.wantsNoFiles = o.KeepFiles || o.KeepFailedFiles, o.DiscardFiles
 	if o.detach && !c.IsSet("max-failures") {
 		o.maxFailures = -1
 	}
@@ -100,7 +100,7 @@ func (o *jobOptions) validate() error {
 	case o.detach && o.withInputs:
 		return cmdline.UsageErrorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
 	case o.detach && o.outDir != "":
-		return cmdline.UsageErrorf("%s: --detach writes no files; use --keep-files now, and \"farm job results --out-dir\" later", o.verb)
+		return cmdline.UsageErrorf("%s: --detach writes no files; use \"farm job results --out-dir\" later", o.verb)
 	case o.detach && o.hasFleet():
 		return cmdline.UsageErrorf("%s: the workers of %s end with this command, so it cannot --detach; \"farm worker %[2]s\" keeps them running", o.verb, o.slurm.FleetFlag())
 	case o.Handler != "" && o.hasFleet():
@@ -155,7 +155,7 @@ func (o *jobOptions) addFiles(in datafile.Inputs) (err error) {
 	} else if o.Here && !o.Reuse && in.Total > tasks.MaxFileInputs { // the job can do without declaring them
 		o.InputFiles = nil
 	}
-	o.KeepFiles = o.KeepFiles || o.outDir != ""
+	o.KeepFiles, o.mayBeJoined = o.KeepFiles || o.outDir != "", o.folder != nil && !o.detach
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
 		return err
 	}

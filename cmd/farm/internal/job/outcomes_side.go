@@ -19,7 +19,9 @@ import (
 type sideOutcomes struct {
 	discarded    bool     // the user knows that files are discarded
 	noticed      []string // the beginnings of the notices of workers that the user has read
+	hasFiles     bool     // the farm keeps files of a result
 	conflicts    int      // files whose names belong to other ones
+	existing     int      // those of them whose names belong to files of the user
 	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
 	failedJoined int      // joined tasks that have failed or were cancelled
 }
@@ -54,14 +56,22 @@ func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
 		_ = r.lines.flush() // the next write returns the error
 		r.display.stderr(o)
 	}
-	if o.Discarded != "" && !r.side.discarded {
+	r.side.hasFiles = r.side.hasFiles || o.CreatedBytes > 0
+	if o.Discarded != "" && !r.side.discarded && !r.wantsNoFiles {
 		work.TellDiscarded(r.io, o.Task, o.Discarded)
 		r.side.discarded = true
 	}
 	r.tellNotice(o.Notice)
 	for _, c := range o.Conflicts {
 		r.side.conflicts++
-		if r.side.conflicts <= maxReportedInputs {
+		if c.Existing {
+			r.side.existing++
+		}
+		switch {
+		case r.side.conflicts > maxReportedInputs:
+		case c.Existing:
+			r.io.Message("%s has created %q, but your file of that name is different; the new one is %q", nameOf(o), c.Name, filepath.Join(r.outDir, c.Path))
+		default:
 			r.io.Message("%s has created %q, but %s uses that name for something else; it is now %q",
 				nameOf(o), c.Name, cmp.Or(c.Holder, "farm"), filepath.Join(r.outDir, c.Path))
 		}
@@ -98,8 +108,8 @@ func (r *resultFile) endError(job string, err error) error {
 			n, present.Noun(n, "task"), job))
 	}
 	if n := r.side.conflicts; n > 0 {
-		all = append(all, fmt.Errorf("%w: %s has %d %s; give the files of each input names of their own",
-			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, present.Noun(n, "file")))
+		all = append(all, fmt.Errorf("%w: %s has %d %s; %s",
+			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, present.Noun(n, "file"), r.conflictAdvice(job)))
 	}
 	if len(all) == 0 {
 		return nil

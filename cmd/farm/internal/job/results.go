@@ -28,10 +28,12 @@ type outOptions struct {
 	display   display
 	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 
-	withInputs bool
-	parameters []string // names of the function's parameters, if it has several
-	outDir     string   // folder for the files that the inputs create; "" if they are not written
-	stderr     bool     // print the standard error of each task
+	withInputs   bool
+	parameters   []string // names of the function's parameters, if it has several
+	outDir       string   // folder for the files that the inputs create; "" if they are not written
+	mayBeJoined  bool     // the job is a program, whose calls can submit further tasks
+	wantsNoFiles bool     // the user has said so, and needs no warning of discarded files
+	stderr       bool     // print the standard error of each task
 }
 
 // resultOptions returns what the outcomes must have for o.
@@ -46,6 +48,7 @@ func (o *outOptions) flags() []cli.Flag {
 		&cli.BoolFlag{Name: "raw-csv", Usage: "write texts to a .csv or .tsv file unchanged, even if a spreadsheet would evaluate them as formulas", Destination: &o.rawCSV},
 		&cli.BoolFlag{Name: "with-inputs", Usage: "write each input and its error beside the result: as an object with the keys input, result and error, or as further columns of a table", Destination: &o.withInputs},
 		work.OutDirFlag(&o.outDir),
+		work.OverwriteFlag(),
 	}
 }
 

@@ -141,6 +141,7 @@ func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
 	o.display = a.commandDisplay(o.tag)
 	o.checkInput = func(position int64, input json.RawMessage) error { return a.checkLine(o, position, input) }
 	o.checkSpellingAtFarm()
+	o.refuseLostAppends(ctx)
 	o.findUnsent = o.unsentPath
 	if !o.hasNestedOutDir() {
 		defer a.tellOfNestedOutDir(o)

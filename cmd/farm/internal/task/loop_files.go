@@ -54,7 +54,7 @@ func (f *loopFolder) begin(l *tasks.Loop) {
 func (f *loopFolder) saveRegularly(ctx context.Context, id string) {
 	for {
 		err := f.files.Save(ctx)
-		mayPass := err != nil && !errors.Is(err, tasks.ErrNotFound) // finish reports the files that are gone
+		mayPass := err != nil && !errors.Is(err, tasks.ErrNotFound) && !errors.Is(err, tasks.ErrFileConflict) // finish reports these
 		if mayPass && ctx.Err() == nil && !f.toldError {
 			f.toldError = true
 			f.io.Message("warning: %v; the command tries again", err)
@@ -109,7 +109,7 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastParts map[st
 		f.tellMissing(l.ID, f.files.MissingRound)
 	}
 	if err != nil {
-		return err
+		return work.AdviseOverwrite(err, f.dir, l.ID)
 	}
 	// Often one namespace writes the files for all. Then the empty folders deserve no message.
 	hasFiles := func(ns string) bool {
@@ -118,7 +118,7 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastParts map[st
 	}
 	someHaveFiles := slices.ContainsFunc(l.Namespaces, hasFiles)
 	if f.dir != "" && !someHaveFiles && !l.KeepFiles {
-		f.io.Message("warning: there are no files for %s, because loop %s was started without --out-dir or --keep-files", f.dir, l.ID)
+		f.io.Message("warning: there are no files for %s, because loop %s discards its files", f.dir, l.ID)
 		return nil
 	}
 	for _, ns := range l.Namespaces {

@@ -38,13 +38,17 @@ func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.Step
 		s.io.Message("the farm keeps the files that messages have created; to write them, repeat the command with --id %s --out-dir FOLDER", report.ID)
 		return nil
 	}
+	var conflicts error
 	for _, m := range kept {
-		if err := s.conn.SaveFiles(ctx, m.ID, s.folderOf(m.Namespace)); err != nil {
+		dir := s.folderOf(m.Namespace)
+		err := s.conn.SaveFiles(ctx, m.ID, dir)
+		if err != nil && !errors.Is(err, tasks.ErrFileConflict) {
 			return err
 		}
+		conflicts = errors.Join(conflicts, work.AdviseOverwrite(err, dir, m.ID))
 	}
 	s.io.Message("wrote the files of the messages to %s", s.options.outDir)
-	return nil
+	return conflicts
 }
 
 func (s *stepOutput) reportEmptyFolders(ctx context.Context) (err error) {

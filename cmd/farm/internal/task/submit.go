@@ -71,6 +71,7 @@ func (o *submitOptions) flags() []cli.Flag {
 	t := &o.Task
 	return append(o.TaskOptions.Flags(),
 		work.OutDirFlag(&o.outDir),
+		work.OverwriteFlag(),
 		&cli.GenericFlag{Name: "at", Usage: "start the task at `TIME`, for example " + exampleDate, Value: cmdline.Setter(o.setStart)},
 		&cli.GenericFlag{Name: "deadline", Usage: "let the task fail if it has not finished by `TIME`: a duration from now, such as 90s, or a date such as " + exampleDate, Value: cmdline.Setter(o.setDeadline)},
 		cmdline.ListFlag("after", "start the task when the tasks `ID,...` have succeeded. The limit is 100 tasks", func(all []string) error {
@@ -130,7 +131,7 @@ func (o *submitOptions) validate() error {
 		return cmdline.UsageErrorf("%s: use either --delay or --at", o.verb)
 	}
 	if o.detach && o.outDir != "" {
-		return cmdline.UsageErrorf("submit: --detach writes no files; use --keep-files now, and \"farm task wait --out-dir\" later")
+		return cmdline.UsageErrorf("submit: --detach writes no files; use \"farm task wait --out-dir\" later")
 	}
 	if o.isStep(t.Namespace) && t.Namespace == "" {
 		return cmdline.UsageErrorf("submit: --messages, --rounds and --resume need --ns")
@@ -150,9 +151,6 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 	src, err := work.LoadTask(ctx, a.io, &o.TaskOptions)
 	if err != nil {
 		return err
-	}
-	if o.detach {
-		o.WarnOfLostFiles(ctx, a.io)
 	}
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {

@@ -237,7 +237,8 @@ func (a *actions) taskWaitCommand() *cli.Command {
 		Description: "For the function main of a program, print its output. The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
 			"created, if it was submitted with --out-dir or --keep-files. For the ID of a loop, wait until it has ended, failed or stopped. " +
 			"--out-dir then gets the newest file of each name from all rounds, in a folder for each namespace if the loop has several.",
-		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
+		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), work.OverwriteFlag(),
+			cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
 				return cmdline.UsageErrorf("task wait: --timeout cannot be negative")

@@ -19,6 +19,7 @@ import (
 	"farm/cmd/farm/internal/front/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/chunk/bundle"
+	"farm/internal/command/argv"
 	"farm/internal/credential"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
@@ -28,7 +29,7 @@ import (
 // HomeAdvice tells how to get the files that a task writes below HOME.
 const HomeAdvice = "--out-dir gets only those in the current folder, and \"farm run --here\" uses your own HOME"
 
-// TellDiscarded warns a user who may have forgotten --out-dir. file is one of the files that a task has created.
+// TellDiscarded warns of files that the farm has not kept. file is one of them.
 func TellDiscarded(streams *console.Streams, task, file string) {
 	if strings.HasPrefix(file, bundle.InHome) {
 		streams.Message("warning: farm has discarded the files in the private HOME, such as %q of task %s; %s", file, task, HomeAdvice)
@@ -50,12 +51,43 @@ func TellOfPrivateFolder(streams *console.Streams, kind kinds.Name) {
 
 // OutDirFlag returns the flag for the folder into which created files are written.
 func OutDirFlag(to *string) cli.Flag {
-	return &cli.StringFlag{Name: "out-dir", Usage: "write the files that a program or command has created into `FOLDER`. They replace files with the same names", Destination: to}
+	return &cli.StringFlag{Name: "out-dir", Destination: to, Usage: "write the files that a program or command has created into `FOLDER`. " +
+		"They replace only files that the run has received, or that farm has written and nobody has changed"}
 }
 
-// KeepFilesFlag returns the flag that makes the farm keep created files for a later command.
-func KeepFilesFlag(to *bool, later string) cli.Flag {
-	return &cli.BoolFlag{Name: "keep-files", Usage: fmt.Sprintf("keep the files that a program or command creates, so that %q can write them later. --out-dir does this too", later), Destination: to}
+// OverwriteFlag returns the flag that lets --out-dir replace any file. It changes the context of its command.
+func OverwriteFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "overwrite", Usage: "with --out-dir: replace any existing file, instead of reporting a conflict",
+		Action: func(c *cli.Context, on bool) error {
+			if on {
+				c.Context = tasks.WithOverwrite(c.Context)
+			}
+			return nil
+		}}
+}
+
+// OverwriteAdvice names the command that replaces the user's files after a conflict. fetch is that command up to its flags.
+func OverwriteAdvice(dir, id string, fetch ...string) string {
+	return "to replace your files: " + argv.Quote(append(fetch, "--out-dir", dir, "--overwrite", id))
+}
+
+// AdviseOverwrite adds OverwriteAdvice to a conflict of the files of a task or loop. It returns other errors, and nil, unchanged.
+func AdviseOverwrite(err error, dir, id string) error {
+	if !errors.Is(err, tasks.ErrFileConflict) {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, OverwriteAdvice(dir, id, "farm", "task", "wait"))
+}
+
+// KeepFilesFlag returns the flag that asks for the created files, or discards them. later is the command that fetches them.
+func KeepFilesFlag(keep, discard *bool, later string) cli.Flag {
+	return &cli.BoolFlag{Name: "keep-files", Destination: keep,
+		Usage: fmt.Sprintf("farm keeps the files that a program or command creates, and %q writes them later. --keep-files=false discards them. "+
+			"With --keep-files or --out-dir they can use all of the farm's space for files, instead of half", later),
+		Action: func(_ *cli.Context, on bool) error {
+			*discard = !on
+			return nil
+		}}
 }
 
 // KeepFailedFilesFlag returns the flag that makes the farm keep the files of failed runs too.
@@ -72,11 +104,6 @@ func UseFlag(to *[]string) cli.Flag {
 		}
 		return nil
 	})
-}
-
-// canWriteElsewhere reports whether the grants of a task include a folder for writing.
-func canWriteElsewhere(grants []string) bool {
-	return slices.ContainsFunc(grants, func(g string) bool { return strings.HasPrefix(g, string(kinds.Write)) })
 }
 
 // SharedFiles returns the files and folders of the --file flags of a program or command, as in tasks.Task.Shared.
@@ -181,7 +208,7 @@ func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Conn
 	if err == nil {
 		TellWritten(streams, savedSince(conn, before), dir)
 	}
-	return err
+	return AdviseOverwrite(err, dir, task.ID)
 }
 
 // SaveFailedFiles is SaveFiles for a task that has not succeeded. Its failure stays the error of the command.

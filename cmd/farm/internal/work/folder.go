@@ -1,7 +1,6 @@
 package work
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,12 +112,4 @@ func BuildFailed(streams *console.Streams, err error) error {
 		streams.Message("%s", compile.Advice)
 	}
 	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
-}
-
-// WarnOfLostFiles tells the user if a function seems to create files that a task would discard. This guess is for
-// commands that do not wait for the task's own report. keeps and grants are the options of the task.
-func (f *Folder) WarnOfLostFiles(ctx context.Context, streams *console.Streams, call string, keeps bool, grants []string) {
-	if !keeps && !canWriteElsewhere(grants) && f.CreatesFiles(ctx, call) {
-		streams.Message("%s seems to create files, but farm discards them unless you add --keep-files", cmp.Or(call, f.Dir))
-	}
 }

@@ -85,7 +85,7 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		&cli.StringFlag{Name: "unique", Usage: "if another task holds the unique `KEY`, follow that task instead of creating a new one", Destination: &t.Unique.Key},
 		uniqueWhileFlag(&t.Unique),
 		UseFlag(&t.Grants),
-		KeepFilesFlag(&t.KeepFiles, "farm task wait --out-dir"),
+		KeepFilesFlag(&t.KeepFiles, &t.DiscardFiles, "farm task wait --out-dir"),
 		KeepFailedFilesFlag(&t.KeepFailedFiles),
 	}, BuildFlags(&o.build), options)
 }
@@ -216,13 +216,6 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 		WarnOfWorkers(ctx, streams, conn, Needs{Of: "task", Kind: o.Kind(), Program: t.Program, Labels: t.Labels, Grants: t.Grants})
 	}
 	return nil
-}
-
-// WarnOfLostFiles is like the method of Folder for a loaded task of any kind.
-func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams) {
-	if o.folder != nil && o.Task.Call == "" {
-		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles || o.Task.KeepFailedFiles, o.Task.Grants)
-	}
 }
 
 // LoadTask reads the source, the files and the input of the task into o.task. It also checks the

@@ -755,7 +755,8 @@ func setField(m protoreflect.Message, f protoreflect.FieldDescriptor) {
 		m.Mutable(f)
 	default:
 		values := map[protoreflect.Kind]any{protoreflect.BoolKind: true, protoreflect.StringKind: "x", protoreflect.BytesKind: []byte("x"),
-			protoreflect.Int32Kind: int32(1), protoreflect.Int64Kind: int64(1), protoreflect.Uint32Kind: uint32(1), protoreflect.Uint64Kind: uint64(1)}
+			protoreflect.Int32Kind: int32(1), protoreflect.Int64Kind: int64(1), protoreflect.Uint32Kind: uint32(1), protoreflect.Uint64Kind: uint64(1),
+			protoreflect.EnumKind: protoreflect.EnumNumber(1)}
 		m.Set(f, protoreflect.ValueOf(values[f.Kind()]))
 	}
 }

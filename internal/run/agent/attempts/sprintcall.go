@@ -46,6 +46,7 @@ func patternsOf(in *api.Assign, work *api.Work) patterns {
 	p.afterRound, p.beforeLetter = "-"+position+"-"+sprint, p.loop+"m"+sprint+"-"+position+"-"
 	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
 	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
+	p.messageWork.Leftovers = work.Leftovers
 	place.OpensSprint = 0
 	return p
 }

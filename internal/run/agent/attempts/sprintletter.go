@@ -75,7 +75,7 @@ func hasOptions(x *api.Submit) bool {
 	times := x.Timeout | x.Delay | x.Linger | x.Backoff | x.BackoffMax | x.Deadline | x.Within | x.At | x.Keep | x.Duration
 	numbers := x.RoomWait | x.RoomWaited | x.Memory | int64(x.Retries|x.Cpus) | int64(x.Priority|x.FailAfterLosses)
 	texts := len(x.Job) + len(x.Queue) + len(x.Key) + len(x.AfterWhen) + len(x.Trace) + len(x.ReuseJob) + len(x.Follows) + len(x.Step)
-	hasFlag := x.Wait || x.Detached || x.Awaited || x.ReportsWaits || x.Reuse
+	hasFlag := x.Wait || x.Detached || x.Awaited || x.ReportsWaits || x.Reuse || x.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
 	hasPart := x.Unique != nil || x.Attached != nil || len(x.After)+len(x.Resources) > 0
 	return times|numbers != 0 || texts > 0 || hasFlag || hasPart
 }
@@ -86,7 +86,7 @@ func isPlainMessage(w *api.Work) bool {
 	texts := len(w.Source) + len(w.Engine) + len(w.DefaultEngine) + len(w.Handler) + len(w.Host)
 	data := len(w.Input) + len(w.Declared) + len(w.Purpose)
 	lists := len(w.Originals) + len(w.Args) + len(w.Files) + len(w.Argv) + len(w.Env) + len(w.Named) + len(w.Folders) + len(w.Exported)
-	hasFlag := w.Divisible || w.Automatic || w.Yielded || w.KeepFiles || w.KeepFailedFiles
+	hasFlag := w.Divisible || w.Automatic || w.Yielded || w.KeepFiles || w.KeepFailedFiles || w.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
 	hasPart := w.Set != nil || w.FoldPart != nil
 	hasMore := numbers != 0 || texts+data+lists > 0 || hasFlag || hasPart
 	return w.IsMessage && w.Call != "" && !hasMore

@@ -8,9 +8,12 @@ import (
 	"path"
 	"path/filepath"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
+	"farm/internal/work/wording"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )
@@ -137,15 +140,25 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 	return m.farm.Cargo.CheckSpace(ctx, bytes)
 }
 
-// chooseAttributes decides whether the files of a map keep their attributes. A continued job keeps its choice, because its
-// bundles must stay the same.
-func (m *Plan) chooseAttributes(ctx context.Context) error {
+// followJob takes over the choices of a continued job, because its tasks and their bundles must stay the same.
+func (m *Plan) followJob(ctx context.Context) error {
 	job, err := m.farm.Job(ctx, m.ID)
-	switch {
-	case err == nil:
-		m.Attributes = job.Spec.GetFileAttributes()
-	case errors.Is(err, conn.ErrNotFound):
-		m.Attributes, err = true, nil
+	if errors.Is(err, conn.ErrNotFound) {
+		m.Attributes = true
+		return nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	m.Attributes = job.Spec.GetFileAttributes()
+	switch {
+	case job.Spec.KeepsFiles() && !m.Spec.KeepsFiles():
+		return fmt.Errorf("%w: %s, but with different choice of keeping output files: %s", conn.ErrConflict, wording.Existing("job", m.ID, job.State), wording.AnotherID)
+	case job.Spec.KeepsFiles() && job.Spec.KeepFiles != m.Spec.KeepFiles: // one of the two has the default
+		followed := *m.Map
+		followed.Spec = proto.CloneOf(m.Spec)
+		followed.Spec.KeepFiles = job.Spec.KeepFiles
+		m.Map = &followed
+	}
+	return nil
 }

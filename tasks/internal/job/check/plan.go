@@ -98,7 +98,7 @@ func (m *Plan) load(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.chooseAttributes(ctx); err != nil {
+	if err := m.followJob(ctx); err != nil {
 		return err
 	}
 	content := cargo.Content{Program: m.Program, Shared: m.Shared, Files: m.Files, Grants: m.Grants, Attributes: m.Attributes, Store: m.Supplied}
@@ -188,6 +188,7 @@ func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 	if m.anyFitted.Load() && !setFitted(msg.Work, m.fittedBatch(first, inputs)) {
 		m.warn(finding.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
 	}
+	msg.Work.KeepFiles, msg.Leftovers = m.Spec.KeepFiles, api.Leftovers_LEFTOVERS_UNSTATED // the job has the default
 	msg.Work.Divisible = true
 	msg.Work.Automatic = m.Chunk == 0 && len(inputs) > 1
 	msg.Reuse = m.Reuse

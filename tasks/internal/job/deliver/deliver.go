@@ -9,7 +9,6 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
-	"farm/internal/credential"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"
 	"farm/tasks/internal/job/record"
@@ -51,13 +50,16 @@ type Files struct {
 }
 
 // Conflict is tasks.FileConflict.
-type Conflict struct{ Name, Path, Holder string }
+type Conflict struct {
+	Name, Path, Holder string
+	Existing           bool
+}
 
 // ErrFileConflict is tasks.ErrFileConflict.
 var ErrFileConflict = fmt.Errorf("%w: different files have the same name", conn.ErrConflict)
 
 // Open prepares a delivery. keeps says whether the tasks keep their files. The caller must close the delivery.
-func Open(farm record.Farm, o Options, keeps bool) (*Delivery, error) {
+func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delivery, error) {
 	switch {
 	case !o.WantsFiles():
 		return &Delivery{farm: farm}, nil
@@ -68,7 +70,7 @@ func Open(farm record.Farm, o Options, keeps bool) (*Delivery, error) {
 	case o.EachFile != nil:
 		return nil, fmt.Errorf("%w: use either OutDir or EachFile", conn.ErrInvalid)
 	}
-	dir, err := bundle.OpenOutDir(o.OutDir, credential.PossiblePlaces()...)
+	dir, err := openOutDir(ctx, farm, o.OutDir)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func (d *Delivery) Close() error {
 
 // FilesOfTask writes the files of one finished task into a folder. keeps is as for Open.
 func FilesOfTask(ctx context.Context, farm record.Farm, t *api.Task, dir string, keeps bool) error {
-	d, err := Open(farm, Options{OutDir: dir}, keeps)
+	d, err := Open(ctx, farm, Options{OutDir: dir}, keeps)
 	if err != nil {
 		return err
 	}

@@ -189,7 +189,7 @@ func (s *saver) flush() (map[bundle.Origin][]Conflict, error) {
 	s.farm.Cargo.CountSaved(done.Files, done.Bytes)
 	conflicts := map[bundle.Origin][]Conflict{}
 	for _, c := range done.Conflicts {
-		conflicts[c.Origin] = append(conflicts[c.Origin], Conflict{c.Name, c.Path(), c.Holder})
+		conflicts[c.Origin] = append(conflicts[c.Origin], Conflict{Name: c.Name, Path: c.Path(), Holder: c.Holder, Existing: c.Existing})
 		s.conflicts++
 		s.firstConflict = cmp.Or(s.firstConflict, c.Path())
 	}
@@ -198,9 +198,11 @@ func (s *saver) flush() (map[bundle.Origin][]Conflict, error) {
 
 // originOf names the input, or the task if it has none. No ID contains "+".
 func originOf(x *read.Result) bundle.Origin {
-	failed := x.State != record.Succeeded
+	o := bundle.Origin{Task: x.Task, Job: x.Job, Failed: x.State != record.Succeeded}
 	if x.Input == nil {
-		return bundle.Origin{Text: "task " + x.Task, Folder: bundle.TaskPrefix + strings.ReplaceAll(x.Task, "/", "+"), Failed: failed}
+		o.Text, o.Folder = "task "+x.Task, bundle.TaskPrefix+strings.ReplaceAll(x.Task, "/", "+")
+		return o
 	}
-	return bundle.Origin{Text: fmt.Sprintf("input %d (%.100s)", x.Position, x.Input), Folder: fmt.Sprint(bundle.InputPrefix, x.Position), Failed: failed, Reused: x.Reused}
+	o.Text, o.Folder, o.Reused = fmt.Sprintf("input %d (%.100s)", x.Position, x.Input), fmt.Sprint(bundle.InputPrefix, x.Position), x.Reused
+	return o
 }

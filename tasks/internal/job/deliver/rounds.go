@@ -8,14 +8,13 @@ import (
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
-	"farm/internal/credential"
 	"farm/tasks/internal/job/record"
 )
 
 // FilesOfRounds writes the bundles of one namespace of a loop into a folder, in their order. A later
 // file replaces an earlier one. It calls written for each bundle that it has read completely.
 func FilesOfRounds(ctx context.Context, farm record.Farm, list []*api.LoopFiles, path string, written func([]bundle.Entry)) error {
-	dir, err := bundle.OpenOutDir(path, credential.PossiblePlaces()...)
+	dir, err := openOutDir(ctx, farm, path)
 	if err != nil {
 		return err
 	}
@@ -38,7 +37,7 @@ func FilesOfRounds(ctx context.Context, farm record.Farm, list []*api.LoopFiles,
 	}
 	done, flushErr := dir.Flush()
 	farm.Cargo.CountSaved(done.Files, done.Bytes)
-	if len(done.Conflicts) > 0 {
+	if err == nil && len(done.Conflicts) > 0 {
 		err = fmt.Errorf("%w: %s has %d of them, such as %q", ErrFileConflict, path, len(done.Conflicts), done.Conflicts[0].Path())
 	}
 	return cmp.Or(flushErr, dir.Close(), err)

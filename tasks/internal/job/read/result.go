@@ -18,6 +18,7 @@ import (
 type Result struct {
 	Position          uint64
 	Task, State       string
+	Job               string // of the task; can be empty
 	Input, Value      json.RawMessage
 	Error             *api.TaskError
 	Stderr, StderrEnd string
@@ -77,6 +78,7 @@ func (in Input) retriedID(round uint64) string {
 // setTask makes t the task that has ended the input.
 func (x *Result) setTask(t *api.Task) {
 	x.Task, x.State, x.Discarded, x.Notice = t.Id, t.State, t.Discarded, t.Notice
+	x.Job = t.Job
 	x.Created, x.Reused, x.hasStderr = t.Files, t.ReusedFrom != "", t.StderrBytes > 0
 }
 

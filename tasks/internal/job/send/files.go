@@ -124,6 +124,7 @@ func (s *fileSender) flush(ctx context.Context) error {
 	if err := s.submit(ctx, parcels); err != nil {
 		return err
 	}
+	s.recordSent()
 	for _, task := range s.group {
 		s.accepted(task)
 	}

@@ -23,11 +23,22 @@ import (
 // A map can write its files over those of its inputs. When it is continued, these inputs differ from the ones in
 // the job. They count as the same if each of their files is exactly what their own task has created.
 
+// recordSent lets the accepted tasks of the group write their files over those that they have received.
+func (s *fileSender) recordSent() {
+	var sent bundle.Sent
+	for i, p := range s.parcels {
+		if p != nil && s.plan.Spec.KeepsFiles() {
+			sent.Add(s.calls[i].GetSubmit().Id, p.List)
+		}
+	}
+	sent.Record()
+}
+
 // compareGroup makes the calls of a group whose tasks exist. parcels are those of its inputs that have files.
 func (s *fileSender) compareGroup(ctx context.Context, parcels []*cargo.Parcel) error {
 	ignore := func(int, *api.Reply) {}
 	err := s.farm.Cargo.DoAll(ctx, s.calls, parcels, ignore)
-	if !s.plan.Spec.KeepFiles || s.plan.Supplied != nil || !errors.Is(err, conn.ErrConflict) {
+	if !s.plan.Spec.KeepsFiles() || s.plan.Supplied != nil || !errors.Is(err, conn.ErrConflict) {
 		return err
 	}
 	for i := range s.calls {

@@ -88,6 +88,7 @@ func (p *pacer) learnFromExisting(inputs int) {
 // growth is what a map knows about its ended tasks.
 type growth struct {
 	mu          sync.Mutex
+	hasFiles    bool  // a task has kept created files
 	trials      bool  // the map can choose large batches, see package batches
 	arrived     int   // number of tasks whose results have arrived
 	results     int64 // number of their results
@@ -118,6 +119,10 @@ func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 	}
 	if t.GetState() != record.Succeeded {
 		g.trials = false
+	}
+	if t.GetFiles() != nil && p.chunk == 0 { // farm would divide each batch, and repeat one of its calls
+		g.hasFiles = true
+		p.batchSize.Store(1)
 	}
 	g.results += int64(inputs)
 	g.resultBytes += resultBytes(t)
@@ -162,7 +167,7 @@ func (p *pacer) adaptBatchSize() {
 	if done == g.round.doneBefore {
 		return
 	}
-	if p.chunk > 0 {
+	if p.chunk > 0 || g.hasFiles {
 		if g.results > 0 {
 			p.flow.widen(maxAhead)
 		}

@@ -36,7 +36,7 @@ type JobStart struct {
 	Inputs          jsonList `json:"inputs,omitempty" about:"the inputs"`
 	Files           []string `json:"files,omitempty" about:"files of the archive, instead of inputs: each path is one input of the command, which finds that file"`
 	Attach          []string `json:"attach,omitempty" about:"members of each input that name a file of the archive, which the command finds for that input"`
-	KeepFiles       bool     `json:"keep_files,omitempty" about:"whether farm keeps the files that the command creates"`
+	KeepFiles       *bool    `json:"keep_files,omitempty" about:"whether farm keeps the files that the command creates. Without this member it keeps them within half of its space for files"`
 	KeepFailedFiles bool     `json:"keep_failed_files,omitempty" about:"like keep_files, but also for failed runs"`
 	Reuse           bool     `json:"reuse,omitempty" about:"whether an input gets the result of an earlier run with the same work"`
 
@@ -191,9 +191,12 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 		return m, nil, badRequest("%v", err)
 	}
 	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
-		Engine: s.Engine, Strict: s.Strict, KeepFiles: s.KeepFiles, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
+		Engine: s.Engine, Strict: s.Strict, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.stopAfter(), Speculate: s.Speculate,
 		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue, IgnoreExported: true}
+	if s.KeepFiles != nil {
+		m.KeepFiles, m.DiscardFiles = *s.KeepFiles, !*s.KeepFiles
+	}
 	optionsToMap.Copy(&m, options)
 	inputs = s.Inputs
 	if s.Files != nil {

@@ -1,0 +1,22 @@
+package api
+
+// LeftoversOf returns the Leftovers of new work of the kind "program" or "command".
+func LeftoversOf(kind string, keepsFiles bool) Leftovers {
+	switch {
+	case keepsFiles:
+		return Leftovers_LEFTOVERS_KEEP
+	case kind == "command":
+		return Leftovers_LEFTOVERS_DISCARD
+	}
+	return Leftovers_LEFTOVERS_UNSTATED
+}
+
+// KeepsFiles reports whether the work keeps its created files, on request or by default.
+func (x *Work) KeepsFiles() bool {
+	return x.GetKeepFiles() || x.GetLeftovers() == Leftovers_LEFTOVERS_KEEP
+}
+
+// KeepsFiles reports whether the job keeps its created files, on request or by default.
+func (x *JobSpec) KeepsFiles() bool {
+	return x.GetKeepFiles() || x.GetLeftovers() == Leftovers_LEFTOVERS_KEEP
+}

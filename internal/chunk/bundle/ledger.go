@@ -1,0 +1,127 @@
+package bundle
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"os"
+	"slices"
+	"sync"
+
+	"farm/internal/base/sys/usercache"
+	"farm/internal/wire"
+)
+
+// The ledger in the user's cache folder lists the files that an OutDir may replace: those that farm has written, and
+// those that it has sent to a task. It is a set of hashes in two files. When the newer file is full, it replaces the
+// older one. A lost entry only turns a replacement into a conflict, so errors do not matter.
+
+const (
+	factBytes = 8
+	// maxLedgerBytes is the size of each file of the ledger. It has room for two million facts.
+	maxLedgerBytes = 16 << 20
+	// maxOwnFacts is the number of its own facts that a process remembers.
+	maxOwnFacts = 1 << 19
+)
+
+// The names of the files of the ledger.
+const (
+	newerLedger = "newer"
+	olderLedger = "older"
+)
+
+func ledgerFolder() usercache.Folder { return usercache.Folder{Name: "files", Files: 4} }
+
+// fact is the hash of an entry of the ledger.
+type fact uint64
+
+func factOf(description []byte) fact {
+	sum := sha256.Sum256(description)
+	return fact(binary.BigEndian.Uint64(sum[:]))
+}
+
+// writtenFact says that farm has written some content to a real path.
+func writtenFact(path string, content checksum) fact {
+	b := wire.AppendInt(wire.AppendString([]byte("written"), path), content.size)
+	return factOf(wire.AppendUint(wire.AppendUint(b, uint64(content.ieee)), uint64(content.castagnoli)))
+}
+
+// sentFact says that a task or job has received a version of a file under a name.
+func sentFact(receiver, name string, v version) fact {
+	b := wire.AppendString(wire.AppendString([]byte("sent"), receiver), name)
+	b = wire.AppendInt(wire.AppendUint(b, v.inode), v.size)
+	return factOf(wire.AppendInt(wire.AppendInt(b, v.modified), v.changed))
+}
+
+// ownFacts has the recent facts of this process, so that a command also works without a cache folder.
+var ownFacts struct {
+	sync.Mutex
+	set map[fact]bool
+}
+
+// record adds facts to the ledger.
+func record(facts []fact) {
+	ownFacts.Lock()
+	defer ownFacts.Unlock()
+	var added []byte
+	for _, f := range facts {
+		if ownFacts.set == nil || len(ownFacts.set) == maxOwnFacts {
+			ownFacts.set = map[fact]bool{}
+		}
+		if !ownFacts.set[f] {
+			ownFacts.set[f] = true
+			added = binary.BigEndian.AppendUint64(added, uint64(f))
+		}
+	}
+	if len(added) == 0 {
+		return
+	}
+	folder := ledgerFolder()
+	info, err := os.Stat(folder.Path(newerLedger))
+	if err == nil && (info.Size() >= maxLedgerBytes || info.Size()%factBytes != 0) { // a full disk can cut a fact short
+		_ = os.Rename(folder.Path(newerLedger), folder.Path(olderLedger)) // Append copes with a full file
+	}
+	folder.Append(newerLedger, added, maxLedgerBytes)
+}
+
+// ledger looks facts up. It reads the files only once, and only for a fact that this process has not recorded.
+type ledger struct {
+	stored []fact // sorted; nil before they are read
+}
+
+func (l *ledger) has(f fact) bool {
+	ownFacts.Lock()
+	isOwn := ownFacts.set[f]
+	ownFacts.Unlock()
+	if isOwn {
+		return true
+	}
+	if l.stored == nil {
+		l.stored = []fact{}
+		for _, name := range []string{newerLedger, olderLedger} {
+			for b := ledgerFolder().Read(name); len(b) >= factBytes; b = b[factBytes:] {
+				l.stored = append(l.stored, fact(binary.BigEndian.Uint64(b)))
+			}
+		}
+		slices.Sort(l.stored)
+	}
+	_, found := slices.BinarySearch(l.stored, f)
+	return found
+}
+
+// Sent collects the files that tasks and jobs have received, so that these can edit them in place. See Origin.Task.
+type Sent struct{ facts []fact }
+
+// Add adds the files on disk of a list, which can be nil. receiver is the ID of a task or job.
+func (s *Sent) Add(receiver string, l *List) {
+	if l == nil {
+		return
+	}
+	for _, f := range l.files {
+		if f.mode != 0 {
+			s.facts = append(s.facts, sentFact(receiver, f.Name, f.version))
+		}
+	}
+}
+
+// Record stores the added files. Call it when the farm has accepted them.
+func (s *Sent) Record() { record(s.facts) }

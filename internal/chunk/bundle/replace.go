@@ -1,0 +1,144 @@
+package bundle
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// A run starts in an empty folder, so it cannot know that the name of its file is taken in the user's folder. An OutDir
+// therefore replaces an existing file only if nothing is lost:
+//
+//   - The file has the same content.
+//   - The run has received the file as it is now, and so edits it in place.
+//   - farm has written the file, and nobody has changed it. The ledger knows that, or else the farm still keeps a
+//     created file with the same name and content.
+//
+// The new file is a conflict in all other cases.
+
+type overwriteKey struct{}
+
+// WithOverwrite returns a context for which Overwrites is true.
+func WithOverwrite(ctx context.Context) context.Context {
+	return context.WithValue(ctx, overwriteKey{}, true)
+}
+
+// Overwrites reports whether the user lets created files replace any file.
+func Overwrites(ctx context.Context) bool { return ctx.Value(overwriteKey{}) != nil }
+
+// Products yields the bundles that the farm keeps. It may leave out those whose entries are not wanted.
+type Products func(wanted func([]Entry) bool) iter.Seq[*Reader]
+
+// checksum identifies the content of a file in all processes. It detects edits, but no forgery.
+type checksum struct {
+	size             int64
+	ieee, castagnoli uint32 // processors compute both quickly
+}
+
+// Write implements io.Writer.
+func (c *checksum) Write(p []byte) (int, error) {
+	c.size += int64(len(p))
+	c.ieee = crc32.Update(c.ieee, crc32.IEEETable, p)
+	c.castagnoli = crc32.Update(c.castagnoli, crc32.MakeTable(crc32.Castagnoli), p)
+	return len(p), nil
+}
+
+func checksumOfFile(path string) (sum checksum, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return sum, err
+	}
+	defer f.Close()
+	_, err = io.Copy(&sum, f)
+	return sum, err
+}
+
+// mayTakeName reports whether a staged entry can have its name without a loss. It leaves the errors to move.
+func (d *OutDir) mayTakeName(f *staged) bool {
+	path := inFolder(d.path, f.Name)
+	old, err := os.Stat(path)
+	switch {
+	case d.Overwrite, f.exists:
+		return true
+	case errors.Is(err, syscall.ENOTDIR): // a file has the name of one of its folders
+		return false
+	case f.Kind == Folder:
+		return err != nil || old.IsDir()
+	case err == nil && old.IsDir():
+		return true
+	case err != nil || !old.Mode().IsRegular():
+		return !isLink(path)
+	}
+	_, isFromThisDelivery := d.written[versionOf(old)]
+	if isFromThisDelivery || d.hasReceived(f, old) {
+		return true
+	}
+	content, err := checksumOfFile(path)
+	return err == nil && (content == f.checksum || d.isProduct(d.factOf(f.Name, content)))
+}
+
+// hasReceived reports whether the origin of a staged file has received the old one. A retry or a part gets the files of
+// the task or loop with whose ID its own begins.
+func (d *OutDir) hasReceived(f *staged, old fs.FileInfo) bool {
+	receivers := append(slices.Collect(Parents(f.origin.Task)), f.origin.Task, f.origin.Job)
+	return slices.ContainsFunc(receivers, func(id string) bool { return d.ledger.has(sentFact(id, f.Name, versionOf(old))) })
+}
+
+func (d *OutDir) factOf(name string, content checksum) fact {
+	return writtenFact(filepath.Join(d.fence.out, filepath.FromSlash(name)), content)
+}
+
+// isProduct reports whether the ledger has a writtenFact, or the farm a file that it describes. All calls together read
+// each kept bundle at most once.
+func (d *OutDir) isProduct(wanted fact) bool {
+	if d.ledger.has(wanted) {
+		return true
+	}
+	if d.Products == nil {
+		return false
+	}
+	if d.search.next == nil {
+		d.search.found = map[fact]bool{}
+		d.search.next, d.search.stop = iter.Pull(d.Products(func(all []Entry) bool { return slices.ContainsFunc(all, d.hasNamesake) }))
+	}
+	for !d.search.found[wanted] {
+		product, more := d.search.next()
+		if !more {
+			return false
+		}
+		_ = product.Each(d.learnProduct) // the farm may have removed the bundle meanwhile
+	}
+	return true
+}
+
+// productSearch is the progress of an OutDir through its Products.
+type productSearch struct {
+	next  func() (*Reader, bool) // nil before the search
+	stop  func()
+	found map[fact]bool // the products that have a namesake
+}
+
+// hasNamesake reports whether the folder has a file with the name and the size of an entry.
+func (d *OutDir) hasNamesake(e Entry) bool {
+	old, err := os.Stat(inFolder(d.path, e.Name))
+	return err == nil && e.Kind != Folder && old.Size() == e.Size
+}
+
+func (d *OutDir) learnProduct(e Entry, content io.Reader) error {
+	if !d.hasNamesake(e) {
+		return nil
+	}
+	var sum checksum
+	_, err := io.Copy(&sum, content)
+	if err == nil {
+		d.search.found[d.factOf(e.Name, sum)] = true
+	}
+	return err
+}
