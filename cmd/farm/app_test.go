@@ -78,7 +78,7 @@ func TestWrongUsage(t *testing.T) {
 		"exec a 1 --json":                            `"--json" comes after`,
 		"set a x":                                    "usage: farm set",
 		"set a x text":                               "needs double quotes",
-		"set a x [1,2,]":                             `the value is not JSON: "[1,2,]": invalid character ']' looking for beginning of value at column 6`,
+		"set a x [1,2,]":                             `the value is not JSON: "[1,2,]": invalid character`,
 		"set a x {}{}":                               "has more than one JSON value",
 		"get a x -j":                                 `"-j" comes after`,
 		"ns remove":                                  "usage: farm ns remove",

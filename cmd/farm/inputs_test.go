@@ -123,9 +123,9 @@ func TestPreview(t *testing.T) {
 		return farmCommand(t.Context(), t, nil, "", args...)
 	}
 	const note = "farm: a.csv: table of 2 columns, separated by semicolon, header on line 3\n" +
-		"farm: a.csv: the table begins on line 3, below a title (--header 1 takes the first line as the header)\n"
+		"farm: a.csv: the table begins on line 3\n"
 	run("map", "--preview", "--in", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
-	run("map", "--preview", "--in", "a.csv", "--call", "F", "row.go").check(t, 0, strings.Repeat(`{"ID":7}`+"\n", 10), strings.Split(note, " (--header")[0]+"\n")
+	run("map", "--preview", "--in", "a.csv", "--call", "F", "row.go").check(t, 0, strings.Repeat(`{"ID":7}`+"\n", 10), note)
 	farmCommand(t.Context(), t, newFakeFarm(t), "", "scatter", "--preview", "c0", "x", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
 	farmCommand(t.Context(), t, newFakeFarm(t), "", "set", "--preview", "--in", "a.csv", "c0", "x").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
 }
@@ -155,8 +155,8 @@ func TestSetReadsFiles(t *testing.T) {
 	for want, args := range map[string][]string{
 		"the input has 2 JSON values, not one":                     {"c0", "x", "-"},
 		`"b.json" is a file, not JSON: use --in b.json to read it`: {"c0", "x", "b.json"},
-		"d: input line 1 is not JSON: \"words\" (--format":         {"--in", "d", "c0", "x"},
-		"usage: farm set": {"--in", "b.json", "c0", "x", "1"},
+		"d: input line 1 is not JSON: \"words\"":                   {"--in", "d", "c0", "x"},
+		"usage: farm set":                                          {"--in", "b.json", "c0", "x", "1"},
 	} {
 		if r := run("1\n2\n", args...); r.code != exitUsage || !strings.Contains(r.err, want) {
 			t.Errorf("%q: %+v, want %q", args, r, want)

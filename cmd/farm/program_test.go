@@ -17,6 +17,7 @@ func TestWrongUsageOfProgramsAndSweeps(t *testing.T) {
 		"map --call F --grid n=1 --in a.txt cell.go":               "--in is for data files",
 		"map --call F --files *.txt --format csv prog":             "--format is for data files",
 		"map --call F --grid n=1..x cell.go":                       "is not a range",
+		"map --call F --grid n=1-4 cell.go":                        "write 1..4 for the range",
 		"map --call F --grid n=x cell.go":                          `--grid: n: "x" is not a number`,
 		"map --call F --grid n=1 --with-inputs --fold a:F cell.go": "needs --out",
 		"map --call F --grid n=1 --with-inputs --detach cell.go":   "farm job results --with-inputs",

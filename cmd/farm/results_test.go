@@ -111,7 +111,7 @@ func Any(n int) any { return result{n} }`
 		}
 		return r
 	}
-	run("0\n1\n", "map --id j --call F --out safe.csv f.go", 0, "safe.csv: farm put ' before 1 text")
+	run("0\n1\n", "map --id j --call F --out safe.csv f.go", 0, "safe.csv: farm put ' into 1 text")
 	run("", "job results --raw-csv --out raw.csv j", 0, "")
 	if safe, raw := readFile(t, filepath.Join(dir, "safe.csv")), readFile(t, filepath.Join(dir, "raw.csv")); safe != "value\n'=1+1\n-5\n" || raw != "value\n=1+1\n-5\n" {
 		t.Errorf("%q and %q", safe, raw)

@@ -73,7 +73,7 @@ func (f commandFarm) testSilentLosses(t *testing.T) {
 	}
 
 	f.run(t, "", "run --preview --files stars/*.txt -- cat").has(t, 0, "not others such as stars/a.txt")
-	f.run(t, "", "run --preview --grid i=0-20:5 -- echo").has(t, 0, "write 0..20..5 for a range")
+	f.run(t, "", "run --preview --grid i=0-20:5 -- echo").has(t, 2, "write 0..20..5 for the range")
 	f.run(t, "", `run --preview --grid i=2024-01,"1-10" -- echo`).check(t, 0, "echo 2024-01\necho 1-10\n", "farm: the job has 2 inputs\n")
 
 	f.run(t, "", "run --grid filter=gzip,cat,gzip,gzip --out all.gz --shell --", "echo {#} | {filter}").has(t, 0)

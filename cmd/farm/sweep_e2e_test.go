@@ -110,7 +110,7 @@ func TestSweepOfACell(t *testing.T) {
 		expect("--call Grow --in "+file+" grow.go", `"Value" is in the column "result_Value"`, "Value,rate,sample,result_Value,error\n1,3,007,6,\n")
 	}
 	expect("--call Grow --in twice.csv grow.go", `leaves out "rate"`, "Rate,Value,error\n3,6,\n")
-	expect("--call Simulate --in args.csv model.go", `leaves out "sample"`, "rate,seed,result_Seed,Value,error\n2,3,3,6,\n")
+	expect("--call Simulate --in args.csv model.go", "", "sample,rate,seed,result_Seed,Value,error\nA1,2,3,3,6,\n")
 }
 
 // A table has the zeros that a tag omits from JSON, but none for a failed input.

@@ -74,7 +74,7 @@ days := []Day{{2024, 2}}`).check(t, 0, "", "")
 		t.Errorf("an object became a list: %+v", r)
 	}
 	run("", "exec", "s", "var list []P").check(t, 0, "", "")
-	if r := run(`[{"nam":"y","N":1}]`, "set", "s", "list", "-"); r.code != 2 || !strings.Contains(r.err, "--in -") {
+	if r := run(`[{"name":"x","nam":"y","N":1}]`, "set", "s", "list", "-"); r.code != 2 || !strings.Contains(r.err, "--in -") {
 		t.Errorf("a misspelt name in a pipe: %+v", r)
 	}
 	run("", "set", "s", "words", "null").check(t, 0, "", "")
@@ -149,7 +149,7 @@ func Same(r Row) Row { return r }`,
 	}
 	for command, want := range map[string]string{
 		"map --call Same --strict --in a.csv p.go":     `line 1 has the column "note"`,
-		"map --call Same --in a.csv --in b.jsonl p.go": "input 2 is on line 3 of b.jsonl",
+		"map --call Same --in a.csv --in b.jsonl p.go": "b.jsonl: input line 3 has [1]",
 		"exec a ./p.go": "./p.go is a file name",
 	} {
 		if r := run(strings.Fields(command)...); r.code == 0 || !strings.Contains(r.err, want) {

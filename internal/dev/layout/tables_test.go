@@ -69,7 +69,8 @@ var groups = []place{
 	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "internal/program/numbers", "internal/program/unsent", "internal/program/schema", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "internal/run/agent/...", uses: shared("internal/run/agent/...", "internal/leaderstream")},
-	{pkg: "internal/tables/records", uses: []string{"internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
+	{pkg: "internal/tables/scan", tests: []string{"internal/tables/codecs"}},                                                                                                                       // package tasks links it
+	{pkg: "internal/tables/records", uses: []string{"internal/tables/scan", "internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/base/text/...", "internal/base/sys/atomicfile"}},
 	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/base/net/hosts", "internal/base/sys/clock", "internal/base/sys/filelock"}},
 }
@@ -184,6 +185,7 @@ var outside = map[string][]string{
 	"golang.org/x/term":                   {"cmd/..."},
 	"golang.org/x/text":                   {"internal/base/text/unicode15", "internal/base/text/present", "internal/tables/...", "cmd/..."},
 	"github.com/klauspost/compress":       {"internal/base/sys/atomicfile", "backup", "compat", "internal/tables/...", "cmd/..."},
+	"github.com/go-json-experiment/json":  {"internal/tables/codecs"},
 	"github.com/xuri/excelize":            {"internal/tables/tablefile", "compat/oracle"},
 	"github.com/go-zeromq/zmq4":           {front + "jupyter/...", front + "httpapi", "chaos", "compat/oracle"},
 	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "compat/oracle"},

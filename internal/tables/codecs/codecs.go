@@ -1,21 +1,29 @@
-// Package codecs has the compressions and the encodings of text whose libraries are large. Package records gets
-// them from its caller, because programs that use farm/tasks link records.
+// Package codecs has the compressions, the encodings of text and the parser of JSON, whose libraries are large.
+// Package scan gets them from its caller, because programs that use farm/tasks link it.
 package codecs
 
 import (
+	"bytes"
+	"cmp"
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"farm/internal/tables/scan"
 )
 
 // maxZstdWindow limits the memory that a compressed file can ask for.
 const maxZstdWindow = 128 << 20
 
-// All implements records.Codecs.
+// All implements scan.Codecs.
 type All struct{}
 
 // Unzstd returns the content of a zstd stream.
@@ -23,14 +31,58 @@ func (All) Unzstd(r io.Reader) (io.Reader, error) {
 	return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderLowmem(true))
 }
 
-// Decode returns a text as UTF-8, and the canonical name of its encoding. It reads nothing yet.
-func (All) Decode(r io.Reader, name string) (text io.Reader, canonical string, err error) {
+// Decoder returns the transformer from an encoding to UTF-8.
+func (All) Decoder(name string) (transform.Transformer, error) {
 	e, err := encodingNamed(name)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	canonical, _ = htmlindex.Name(e) // the index has a name for each of its encodings
-	return e.NewDecoder().Reader(r), canonical, nil
+	if e == unicode.UTF8 { // its decoder would replace invalid bytes
+		return transform.Nop, nil
+	}
+	return transform.Chain(e.NewDecoder(), noReplacements{}), nil
+}
+
+// noReplacements fails at U+FFFD, which a decoder writes for the bytes that its encoding does not define.
+type noReplacements struct{ transform.NopResetter }
+
+func (noReplacements) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	before, _, found := bytes.Cut(src, []byte("\uFFFD"))
+	nDst, nSrc, err = transform.Nop.Transform(dst, before, atEOF)
+	if found && err == nil {
+		err = scan.ErrUndefined
+	}
+	return nDst, nSrc, err
+}
+
+// JSON returns a parser that accepts what encoding/json accepts.
+func (All) JSON(r io.Reader) scan.JSONDecoder {
+	return jsonDecoder{jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
+}
+
+type jsonDecoder struct{ *jsontext.Decoder }
+
+func (d jsonDecoder) PeekKind() byte { return byte(d.Decoder.PeekKind()) }
+
+func (d jsonDecoder) SkipToken() error {
+	_, err := d.ReadToken()
+	return syntaxError(err)
+}
+
+func (d jsonDecoder) ReadValue() ([]byte, error) {
+	value, err := d.Decoder.ReadValue()
+	if err != nil {
+		return nil, syntaxError(err)
+	}
+	return value, nil
+}
+
+// syntaxError returns an error of jsontext as package scan needs it.
+func syntaxError(err error) error {
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return &scan.SyntaxError{Offset: syntax.ByteOffset, Err: syntax.Err}
+	}
+	return cmp.Or(errors.Unwrap(err), err) // an error of the file
 }
 
 func encodingNamed(name string) (encoding.Encoding, error) {

@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"regexp"
 	"sort"
+	"strconv"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -17,8 +18,6 @@ import (
 // Axis is a name with its values.
 type Axis struct {
 	Name string
-	// Notes has remarks for the user about values that are probably not meant.
-	Notes []string
 
 	spans []span
 	kind  records.CellKind // what all values are for a function that takes any type
@@ -70,7 +69,9 @@ func Parse(text string) (*Axis, error) {
 				return nil, err
 			}
 		default:
-			a.noteDashRange(value)
+			if err := a.refuseDashRange(value); err != nil {
+				return nil, err
+			}
 			a.add(span{text: value}, 1, kindOf(value))
 		}
 	}
@@ -122,17 +123,32 @@ func isRange(value string) bool {
 	return dots && (decimal().MatchString(before) || !strings.Contains(value, "/") && value != "..")
 }
 
-// dashRange matches a range of Slurm, such as 1-10, 0-20:5 or 1-100%4.
-var dashRange = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\d+)-(\d+)(?::(\d+))?(?:%\d+)?$`) })
+// dashRange matches a range as Slurm and people write it, such as 1-10, 0-20:5, 1-100%4 or 0.1-0.5.
+var dashRange = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d+(?:\.\d+)?) ?[-–] ?(\d+(?:\.\d+)?)(?::([1-9]\d*))?(?:%\d+)?$`)
+})
 
-// noteDashRange adds a note for the first value that looks like a range of Slurm. A month such as 2024-01 does not.
-func (a *Axis) noteDashRange(value string) {
+// refuseDashRange returns an error for a value that looks like a range with a dash. Months such as 2024-01
+// and 01-2024 do not, and neither does the version 5.4-10.
+func (a *Axis) refuseDashRange(value string) error {
 	m := dashRange().FindStringSubmatch(value)
-	if m == nil || len(a.Notes) > 0 || len(m[1]) > len(m[2]) || len(m[1]) == len(m[2]) && m[1] >= m[2] {
-		return
+	if m == nil {
+		return nil
 	}
-	meant := strings.TrimSuffix(strings.Join(m[1:], ".."), "..")
-	a.Notes = append(a.Notes, fmt.Sprintf(`%s is one value; write %s for a range, or "%[1]s" in double quotes for the text`, value, meant))
+	first, _ := strconv.ParseFloat(m[1], 64) // the pattern has only numbers
+	last, _ := strconv.ParseFloat(m[2], 64)
+	hasFraction := strings.Contains(m[2], ".")
+	isMonth := len(m[1]) == len("01") && m[1][0] == '0' && len(m[2]) == len("2024")
+	isVersion := strings.Contains(m[1], ".") && !hasFraction && first >= 1
+	if first >= last || isMonth || isVersion {
+		return nil
+	}
+	step := m[3]
+	if step == "" && strings.Contains(m[1]+m[2], ".") {
+		step = "STEP"
+	}
+	meant := strings.TrimSuffix(m[1]+".."+m[2]+".."+step, "..")
+	return fmt.Errorf(`has %s, which is no range: write %s for the range, or '%s="%[1]s"' for the text`, value, meant, a.Name)
 }
 
 // kindOf returns the kind of a value that is not in quotes. A number with leading zeros is text.
@@ -185,7 +201,8 @@ func (a *Axis) addRange(text string) error {
 		return fmt.Errorf("has more than %d values, the limit of a grid", MaxInputs)
 	}
 	if steps.Sign() == 0 && distance.Sign() != 0 {
-		a.Notes = append(a.Notes, fmt.Sprintf("the range %s has only its first value; the form is FIRST..LAST..STEP", text))
+		return fmt.Errorf("has the range %s, whose first step passes its end; the form is FIRST..LAST..STEP, so write %s..%s..%s, or %[2]s for that one value",
+			text, parts[0], parts[len(parts)-1], parts[1])
 	}
 	s := span{places: max(len(numbers[0][2]), len(numbers[2][2]))}
 	s.first, s.step = scaled(numbers[0], s.places), scaled(numbers[2], s.places)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"farm/internal/tables/records"
 )
@@ -20,6 +21,8 @@ type Options struct {
 	Type    *records.Type
 	AsText  bool     // without a Type, all values stay texts
 	Missing []string // values that mean "no value"
+	// DurationUnit is what a plain number counts if it becomes a time.Duration. With 0, such a number is an error.
+	DurationUnit time.Duration
 }
 
 // Grid is the product of axes.
@@ -49,6 +52,7 @@ func New(axes []*Axis, o Options) (*Grid, error) {
 	if g.Columns, err = records.NewColumns(names, o.Type, o.Missing); err != nil {
 		return nil, err
 	}
+	g.Columns.SetDurationUnit(o.DurationUnit)
 	for i, a := range axes {
 		for position := range a.samples {
 			if _, err := g.value(i, position); err != nil {

@@ -33,6 +33,7 @@ func TestValues(t *testing.T) {
 		"0.1..0.35..0.1":            "0.1|0.2|0.3",
 		"-0.5..0.5..0.25":           "-0.50|-0.25|0.00|0.25|0.50",
 		"08..10,1..002,-01..01,007": "08|09|10|001|002|-01|00|01|007",
+		`2024-01,01-2024,2024-01-31,5.4-10,1-12:00,4-1,"1-4"`: "2024-01|01-2024|2024-01-31|5.4-10|1-12:00|4-1|1-4",
 		"5..5":                      "5",
 		`"a,b","1..3",""," ""x"" "`: `a,b|1..3|| "x" `,
 		`../a,a/../b,..,5"`:         `../a|a/../b|..|5"`,
@@ -41,12 +42,9 @@ func TestValues(t *testing.T) {
 		a, err := Parse("x=" + list)
 		if err != nil {
 			t.Errorf("%s: %v", list, err)
-		} else if got := strings.Join(valuesOf(a), "|"); got != want || a.Notes != nil {
-			t.Errorf("%s: %s, want %s; %q", list, got, want, a.Notes)
+		} else if got := strings.Join(valuesOf(a), "|"); got != want {
+			t.Errorf("%s: %s, want %s", list, got, want)
 		}
-	}
-	if a, err := Parse("x=0..0.1..1"); err != nil || len(a.Notes) != 1 {
-		t.Errorf("the step in the middle: %v, %v", a, err)
 	}
 }
 
@@ -55,6 +53,8 @@ func TestWrongValues(t *testing.T) {
 		"x": "NAME=VALUES", "=1": "NAME=VALUES", "x=": "empty value", "x=1,,2": "empty value", "x=1,": "empty value",
 		"x=a..z": "not a range", "x=1..": "not a range", "x=1...3": "not a range", "x=1..9/2": "not a range", "x=1..9..2..3": "not a range",
 		"x=0.1..0.5": "needs a step", "x=1..5..0": "never reaches", "x=1..5..-1": "never reaches",
+		"x=1-4": `write 1..4 for the range, or 'x="1-4"'`, "x=7,0-20:5": "write 0..20..5 ", "x=01-10": "write 01..10 ", "x=0.1-0.5": "0.1..0.5..STEP",
+		"x=1..2..9": "write 1..9..2,", "x=0..0.1..1": "write 0..1..0.1,",
 		`x="a`: "never closed", `x="a"b`: "after a closing", "x=\xff": "UTF-8",
 		"x=0..10000000": "more than 10000000", "x=a,1..10000000": "more than 10000000", "x=1..1" + strings.Repeat("0", 30): "more than 10000000",
 	} {
@@ -77,6 +77,10 @@ func TestRangesAreExact(t *testing.T) {
 		last, lastText := draw("last", -50, 50)
 		step, stepText := draw("step", 20, 90)
 		a, err := Parse(fmt.Sprintf("x=%s..%s..%s", firstText, lastText, stepText))
+		distance := new(big.Rat).Sub(last, first)
+		if distance.Sign() != 0 && distance.Abs(distance).Cmp(step) < 0 && err != nil {
+			return
+		}
 		if err != nil {
 			r.Fatal(err)
 		}

@@ -71,3 +71,11 @@ func BenchmarkBeside(b *testing.B) {
 	defer table.Close()
 	table.WriteText(io.Discard, CSV, false)
 }
+
+func TestColumnsThatAreNoParameterAreKept(t *testing.T) {
+	const row = `{"sample":"007","seed":3,"rate":2}`
+	example{name: "t.csv", text: "sample,Seed,rate\n007,3,2\n", typ: "func(rate, seed int)", o: ReaderOptions{KeepAll: true}, want: row}.run(t)
+	if got, _ := Arguments([]byte(row), []string{"rate", "seed"}); string(got) != "[2,3]" {
+		t.Errorf("the arguments are %s", got)
+	}
+}

@@ -7,23 +7,27 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
+
+	"farm/internal/tables/scan"
 )
 
 // converter converts the cells of every format to JSON.
 type converter struct {
 	numbers notation
-	dates   DateOrder // as in style
-	relied  bool      // as in style
-	order   DateOrder // the order of day and month that the user has set for all columns; 0: none
-	missing []string  // cells that mean "no value", besides empty ones
-	floats  bool      // a number of the current row becomes a float64 for the type any, and never was one
+	dates   DateOrder     // as in style
+	relied  bool          // as in style
+	order   DateOrder     // the order of day and month that the user has set for all columns; 0: none
+	missing []string      // cells that mean "no value", besides empty ones
+	unit    time.Duration // what a plain number counts if it becomes a duration; 0: unknown
+	floats  bool          // a number of the current row becomes a float64 for the type any, and never was one
 	// remark, if set, adds a note for the user, unless there is one with this format.
 	remark func(format string, args ...any)
 }
 
 func newConverter(o *ReaderOptions) converter {
-	return converter{numbers: notation{flag: byte(o.Decimal)}, order: o.Dates, missing: o.Missing}
+	return converter{numbers: notation{flag: byte(o.Decimal)}, order: o.Dates, missing: o.Missing, unit: o.DurationUnit}
 }
 
 func (c *converter) note(format string, args ...any) {
@@ -63,7 +67,6 @@ func (c *converter) isMissingNumber(n *number) bool {
 // appendCell adds the JSON of a cell to b. A function that takes any value gets the type that
 // the file gives to the cell. Other functions get their own type.
 func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
-	c.noteUnit(cell, t)
 	switch lacks := c.lacks(cell, t); {
 	case lacks && (t.Kind == Any || t.Kind == Bytes && !t.array) && (cell.Kind == NullCell || cell.Text != ""):
 		return append(b, "null"...), nil
@@ -85,7 +88,7 @@ func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 	case t.Kind == Any:
 		return append(b, cell.Text...), nil
 	case cell.Kind == NumberCell: // the decimal sign of the texts does not apply
-		return (&converter{numbers: notation{decimal: '.'}}).append(b, cell.Text, t)
+		return (&converter{numbers: notation{decimal: '.'}, unit: c.unitOf(cell)}).append(b, cell.Text, t)
 	}
 	return c.append(b, cell.Text, t)
 }
@@ -128,7 +131,7 @@ func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 	case c.isMissing(trimmed) && t.mayBeNull():
 		return append(b, "null"...), nil
 	case c.isMissing(trimmed):
-		return nil, fmt.Errorf("the cell is empty, but %s needs a value: use *%s, which is nil for empty cells", t.Name, t.Name)
+		return nil, &noValueError{"the cell is empty", t}
 	}
 	return c.appendParsed(b, s, t)
 }
@@ -164,7 +167,7 @@ func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 	case Time:
 		return c.appendTime(b, trimmed)
 	}
-	value := withoutPythonWords([]byte(trimmed))
+	value := scan.WithoutPythonWords([]byte(trimmed))
 	if !json.Valid(value) {
 		return nil, fmt.Errorf("%s is not JSON, which %s needs: write the value as JSON, save the table as Parquet, or use a string", quote(s), t.Name)
 	}

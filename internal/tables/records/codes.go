@@ -8,22 +8,14 @@ import (
 // maxSpellings is the number of different values of a column whose spelling a Survey remembers.
 const maxSpellings = 10_000
 
-// The remarks about numbers that may be codes. They have the form of the other remarks about columns.
-const (
-	twinRemark   = "%s also occurs with fewer zeros at its end, and farm reads both as the same number; if the cells are codes, declare a string"
-	powerRemark  = "farm reads %s as a number with an exponent; if the cells are codes, declare a string"
-	spacedRemark = "farm reads %s as one number with thousands; if the cells are lists or codes, declare a string"
-)
-
-// codeSurvey collects the evidence that the numbers in the texts of a column are codes or lists. Such a column
-// remains a column of numbers, because measurements can look the same, and gets a remark.
+// codeSurvey collects the evidence that the numbers in the texts of a column are codes or lists.
 type codeSurvey struct {
 	spellings map[string]string // the first text of each value, by this text without the zeros that end its fraction
 	twins     map[byte]string   // by decimal sign: the longer one of the first two texts that differ only in such zeros
 
 	power     string // the first text such as 12E3
-	spaced    string // the first text such as 101 102
-	isGrouped bool   // another text shows that spaces separate thousands
+	list      string // the first text such as 101 102 or 101,102,103
+	isGrouped bool   // another text shows that the spaces or commas separate thousands
 }
 
 // add records a text and its number.
@@ -33,12 +25,12 @@ func (c *codeSurvey) add(text string, n *number) {
 		return
 	}
 	c.addSpelling(text, n)
-	if !strings.Contains(text, " ") {
+	if !strings.ContainsAny(text, " ,") {
 		return
 	}
 	const groupDigits = 3
-	c.spaced = cmp.Or(c.spaced, text)
-	for part := range strings.SplitSeq(text, " ") {
+	c.list = cmp.Or(c.list, text)
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ' ' || r == ',' }) {
 		isElement := len(part) == groupDigits && digits(part) && part[0] != '0'
 		c.isGrouped = c.isGrouped || !isElement
 	}
@@ -74,15 +66,11 @@ func (c *codeSurvey) addSpelling(text string, n *number) {
 	}
 }
 
-// remark returns the doubt about a column of numbers with a decimal sign, if there is one.
-func (c *codeSurvey) remark(decimal byte) remark {
-	switch {
-	case c.twins[decimal] != "":
-		return remark{twinRemark, c.twins[decimal]}
-	case c.power != "":
-		return remark{powerRemark, c.power}
-	case c.spaced != "" && !c.isGrouped:
-		return remark{spacedRemark, c.spaced}
+// example returns a text that can be a code or a list, in a column with a decimal sign, or "".
+func (c *codeSurvey) example(decimal byte) string {
+	hasFractions := decimal == ',' && strings.Contains(c.list, ",")
+	if c.isGrouped || hasFractions {
+		return cmp.Or(c.twins[decimal], c.power)
 	}
-	return remark{}
+	return cmp.Or(c.twins[decimal], c.power, c.list)
 }

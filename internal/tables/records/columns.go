@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Columns turns named values that are not in a file into the input of a function, like the cells
@@ -93,6 +94,23 @@ func (t *Type) Unfilled(names []string) (fields []Field) {
 		}
 	}
 	return fields
+}
+
+// SetDurationUnit sets what a plain number counts if it becomes a time.Duration.
+func (c *Columns) SetDurationUnit(unit time.Duration) { c.conv.unit = unit }
+
+// RequireValues returns an error if a field of the type, which can be nil, needs a value and has none of the names.
+// zero is as in ReaderOptions.
+func (t *Type) RequireValues(names, zero []string) error {
+	if t == nil {
+		return nil
+	}
+	t = t.withZeros(zero)
+	lacking := t.lacking(t.assign(names))
+	if len(lacking) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing gives a value to %s: add --grid %s=VALUE, or %s", strings.Join(lacking, ", "), lacking[0], zeroAdvice(lacking...))
 }
 
 // Type returns the type of the values of the name at position i.

@@ -19,34 +19,12 @@ type command []string
 
 func (c command) Mentions(column string) bool { return slices.Contains(c, column) }
 
-func TestUnusedHeadersAreReported(t *testing.T) {
-	const pairs, second, advice = "a.fq,b.fq\nc.fq,d.fq\n", `{"a.fq":"c.fq","b.fq":"d.fq"}`, "--header none"
-	for _, c := range []example{
-		{text: pairs, want: second, says: advice},
-		{text: pairs, typ: "map[string]string{}", want: second, says: advice},
-		{text: pairs, typ: "[]string{}", want: `["c.fq","d.fq"]`, says: advice},
-		{text: pairs, o: ReaderOptions{Command: command{}}, want: second, says: advice},
-		{text: pairs, o: ReaderOptions{Command: command{"a.fq"}}, want: second},
-		{text: pairs, o: ReaderOptions{Header: 1}, want: second},
-		{text: "# made today\n" + pairs, o: ReaderOptions{Command: command{}}, want: second, says: `line 2 ("a.fq, b.fq") is the header`},
-		{text: "name,n\nx,1\n", o: ReaderOptions{Command: command{}}, want: `{"name":"x","n":"1"}`, says: advice},
-		{text: "name,town\nx,y\n", want: `{"name":"x","town":"y"}`},
-		{text: "who,day\nx,2024-01-31\n", want: `{"who":"x","day":"2024-01-31"}`},
-		{text: "ann,NA\nbob,1\n", want: `{"ann":"bob","NA":"1"}`, says: advice},
-		{text: "ann,2024-01-30\nbob,2024-01-31\n", want: `{"ann":"bob","2024-01-30":"2024-01-31"}`, says: advice},
-	} {
-		c.name = "t.csv"
-		c.run(t)
-	}
-}
-
 func TestCellsForCommands(t *testing.T) {
 	o := ReaderOptions{Command: command{"a"}}
 	missing := o
 	missing.Missing = []string{"#N/A"}
 	for _, c := range []example{
 		{text: ",a\n,1\nx,2\n", o: o, want: `{"column1":"","a":"1"} {"column1":"x","a":"2"}`},
-		{text: "a,b\n,kg\nx,1\ny,2\n", o: o, want: `{"a":"","b":"kg"} {"a":"x","b":"1"} {"a":"y","b":"2"}`, says: "line 2 has words above numbers"},
 		{text: "a,b,\n1,2,\n", o: o, want: `{"a":"1","b":"2"}`},
 		{text: "a,b\n#N/A,1\n", o: o, want: `{"a":"#N/A","b":"1"}`, says: `--missing "#N/A"`},
 		{text: "a,b\n#N/A,1\n", o: missing, want: `{"a":null,"b":"1"}`},
@@ -62,8 +40,8 @@ func TestColumnsWithTheWordsOfAField(t *testing.T) {
 		{text: "n,duration_min\n1,2\n", typ: row, want: `{"N":1,"DurationMin":2}`},
 		{text: "n,Duration (min)\n1,2\n", typ: row, want: `{"N":1,"DurationMin":2}`},
 		{text: "n,duration_min,durationmin\n1,2,3\n", typ: row, want: `{"N":1,"DurationMin":3}`},
-		{text: "n,duration_min,duration-min\n1,2,3\n", typ: row, want: `{"N":1}`, says: "no column is called DurationMin"},
-		{text: "n,duration_min %\n1,2\n", typ: row, want: `{"N":1}`, says: "no column is called DurationMin"},
+		{text: "n,duration_min,duration-min\n1,2,3\n", typ: row, says: "no column is called DurationMin"},
+		{text: "n,duration_min %\n1,2\n", typ: row, says: "no column is called DurationMin"},
 		{text: "duration_min,n\n2,1\n", typ: "func(n, durationMin int)", want: "[1,2]"},
 	} {
 		c.name = "t.csv"
@@ -73,7 +51,7 @@ func TestColumnsWithTheWordsOfAField(t *testing.T) {
 
 func TestValuesInsideCells(t *testing.T) {
 	for _, c := range []example{
-		{text: "[10,null]", typ: "[]float64", says: `column "v": element 2: the value is null, but float64 needs one: use *float64`},
+		{text: "[10,null]", typ: "[]float64", says: `column "v": element 2: the value is null, but float64 needs a value: use *float64`},
 		{text: `[10,null,"NA",-999.0]`, typ: "[]*float64", want: "[10,null,null,null]"},
 		{text: "[10.0, nan, -inf]", typ: "[]float64", want: `[10.0,"NaN","-Inf"]`},
 		{text: "[1,null]", typ: "[2]byte", says: "element 2"},
@@ -84,7 +62,7 @@ func TestValuesInsideCells(t *testing.T) {
 		{text: `{"a":1,"b":null}`, typ: "map[string]int", want: `{"a":1}`},
 		{text: `[" a ","NA",null,7]`, typ: "[]string", want: `[" a ","","","7"]`},
 		{text: `[{"a_b":2.0,"c":1}]`, typ: "[]struct{AB int}", want: `[{"AB":2,"c":1}]`},
-		{text: `{"c":1}`, typ: "struct{A int}", want: `{"c":1}`, says: "no key for the field A"},
+		{text: `{"c":1}`, typ: "struct{A int}", says: "no key is called A"},
 		{text: `{"A":"1.125"}`, typ: "struct{A float64 `json:\",string\"`}", want: `{"A":"1.125"}`},
 		{text: `[[[[[[["aGk=",null]]]]]]]`, typ: "[][][][][][][][]byte", want: `[[[[[[["aGk=",null]]]]]]]`},
 		{text: "[[[[[[[[[[[1,null]]]]]]]]]]]", typ: "[][][][][][][][][][][]int", says: "element 2: the value is null"},
@@ -152,9 +130,9 @@ func TestSpellingsOfTimes(t *testing.T) {
 
 func TestFloatsOfPython(t *testing.T) {
 	for _, c := range []example{
-		{name: "t.jsonl", text: `{"a": NaN, "NaN": "\" NaN", "b": [Infinity]}`, want: `{"a": "NaN", "NaN": "\" NaN", "b": ["+Inf"]}`, says: "line 1 has NaN"},
-		{name: "-", text: "[1, NaN]\n[-Infinity, null]\n", want: `[1, "NaN"] ["-Inf", null]`, says: "line 1 has NaN"},
-		{name: "t.json", text: "[\n 1,\n NaN\n]\n", want: `1 "NaN"`, says: "line 3 has NaN"},
+		{name: "t.jsonl", text: `{"a": NaN, "NaN": "\" NaN", "b": [Infinity]}`, want: `{"a": "NaN", "NaN": "\" NaN", "b": ["+Inf"]}`},
+		{name: "-", text: "[1, NaN]\n[-Infinity, null]\n", want: `[1, "NaN"] ["-Inf", null]`},
+		{name: "t.json", text: "[\n 1,\n NaN\n]\n", want: `1 "NaN"`},
 		{name: "t.json", text: `{"a": NaNs}`, says: "is not JSON"},
 		{name: "t.json", text: `{NaN: 1}`, says: "is not JSON"},
 	} {

@@ -56,7 +56,7 @@ func TestDateAgainstTheStatedOrder(t *testing.T) {
 		{"a.csv", "At,N\n13/13/2012,1\n", "struct{At time.Time}", "", `"13/13/2012" is not a time`},
 		{"a.csv", "At,N\n2/4/2012 25:00,1\n", "struct{At time.Time}", "", `"2/4/2012 25:00" is not a time`},
 		{"a.csv", table, "struct{At string}", `{"At":"2/4/2012"}`, ""},
-		{"a.jsonl", `{"At":"13/4/2012"}`, "struct{At time.Time}", `{"At":"13/4/2012"}`, "does not fit --dates"},
+		{"a.jsonl", `{"At":"13/4/2012"}`, "struct{At time.Time}", "", "does not fit --dates"},
 	} {
 		c.check(t, o)
 	}

@@ -1,11 +1,17 @@
 package records
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
+
+	"farm/internal/tables/scan"
 )
 
 // unpacked returns a path in lower case, without the extension of a compression.
@@ -42,13 +48,11 @@ func FormatOf(path string) Format {
 
 // detect chooses the format of a file by the flags, its extension and its first line. Files that
 // are detected as JSON Lines must always remain so, because existing scripts rely on it.
-func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
+func (r *Reader) detect(t *scan.Text, o *ReaderOptions) (Format, error) {
 	if o.Format != Auto {
 		return o.Format, nil
 	}
-	if err := t.skipBlankLines(); err != nil {
-		return "", err
-	}
+	t.SkipBlankLines()
 	if err := refuseMarkup(t); err != nil && o.Header == 0 {
 		return "", err
 	}
@@ -61,30 +65,31 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 	if isJSON && !o.DescribesTable() {
 		return format, nil
 	}
-	if len(t.unread()) == 0 {
+	line, _, err := t.PeekLine()
+	_, first := t.PeekPast(0, blank)
+	switch {
+	case errors.Is(err, io.EOF), err == nil && len(trimBlank(line)) == 0:
 		return Lines, nil
-	}
-	line, _, err := t.peekLine()
-	if err != nil && !isJSON && !bytes.HasPrefix(trimBlank(t.unread()), []byte{'['}) { // an array can be one long line
+	case err != nil && !isJSON && first != '[': // an array can be one long line
 		return "", err
 	}
 	line = trimBlank(line)
-	nested := err != nil || (line[0] == '{' || line[0] == '[') && beginsJSON(withoutPythonWords(line))
+	nested := err != nil || ((line[0] == '{' || line[0] == '[') && beginsJSON(scan.WithoutPythonWords(line)))
 	switch {
 	case format == CSV || format == TSV:
-		return r.tableOrLines(t, line, format, o), nil
+		return tableOrLines(t, line, format, o), nil
 	case isJSON && (nested || beginsJSON(line) && o.Header <= 0), nested && o.DescribesTable() && o.Header <= 0:
 		r.note("is JSON, so the flags for tables do not apply to it")
 		return cmp.Or(format, Lines), nil
 	case err != nil:
 		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
 	}
-	return r.guessFormat(line, t.line, o)
+	return r.guessFormat(line, t.Line(), o)
 }
 
 // tableOrLines returns the format of a file that is named like a table and begins with line.
 // Such a file holds JSON Lines if release 0.1 wrote it.
-func (r *Reader) tableOrLines(t *textBuffer, line []byte, format Format, o *ReaderOptions) Format {
+func tableOrLines(t *scan.Text, line []byte, format Format, o *ReaderOptions) Format {
 	if !json.Valid(line) || line[0] == '"' || o.Header != 0 {
 		return format
 	}
@@ -95,13 +100,13 @@ func (r *Reader) tableOrLines(t *textBuffer, line []byte, format Format, o *Read
 		if o.describesText() {
 			return Text
 		}
-		for next := range bytes.Lines(t.sample()) {
+		sample, _ := t.Sample() // the reader of either format returns its error
+		for next := range bytes.Lines(sample) {
 			if len(trimBlank(next)) > 0 && !beginsJSON(next) {
 				return format
 			}
 		}
 	}
-	r.note("begins with JSON instead of the names of columns, so line %d is a record too (--header %d reads it as the names)", t.line, t.line)
 	return Lines
 }
 
@@ -156,13 +161,40 @@ func (o *ReaderOptions) describesText() bool {
 }
 
 // refuseMarkup refuses web pages and text that was copied with its Markdown code fence.
-func refuseMarkup(t *textBuffer) error {
-	head := strings.ToLower(string(t.unread()[:min(len(t.unread()), 16)]))
+func refuseMarkup(t *scan.Text) error {
+	line, _, _ := t.PeekLine() // the reader of the format returns its error
+	head := strings.ToLower(string(line[:min(len(line), 16)]))
 	switch {
 	case strings.HasPrefix(head, "```"):
-		return at(t.line, "is a Markdown code fence: remove the lines that begin with ```")
+		return at(t.Line(), "is a Markdown code fence: --header %d --rows short=skip reads a table inside it, and JSON needs a pipe without these lines", t.Line()+1)
 	case strings.HasPrefix(head, "<!doctype"), strings.HasPrefix(head, "<html"), strings.HasPrefix(head, "<?xml"):
-		return at(t.line, "begins a web page or an XML file; save the data as CSV or JSON (--format reads it anyway)")
+		return at(t.Line(), "begins a web page or an XML file; save the data as CSV or JSON (--format reads it anyway)")
+	}
+	return nil
+}
+
+// The signatures of the formats that need a Source.
+const (
+	zipSignature     = "PK\x03\x04"
+	parquetSignature = "PAR1\x15" // the last byte begins a page or the footer
+)
+
+// binarySignatures lists the signatures of data files that farm cannot read as text.
+var binarySignatures = []struct{ signature, name string }{
+	{zipSignature, "a zip archive or a workbook; --format xlsx reads a workbook"},
+	{parquetSignature, "a Parquet file; --format parquet reads it"},
+	{"\xd0\xcf\x11\xe0", "an old Excel workbook (.xls); save it as .xlsx or CSV"},
+	{"SQLite format 3\x00", "an SQLite database; export the table as CSV"},
+	{"\xfd7zXZ\x00", "compressed with xz; unpack it with xz -d, or compress it with gzip or zstd"},
+	{"\xff\xfe\x00\x00", "text in UTF-32; save it as UTF-8"},
+}
+
+// refuseBinary returns an error if the signature of a file shows that it is not text.
+func refuseBinary(r *bufio.Reader) error {
+	for _, b := range binarySignatures {
+		if scan.Begins(r, b.signature) {
+			return fmt.Errorf("this is %s", b.name)
+		}
 	}
 	return nil
 }

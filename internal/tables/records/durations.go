@@ -27,35 +27,86 @@ func (t *Type) isDuration() bool {
 	return t.Kind == Integer && len(t.Name) >= len(name) && strings.TrimLeft(t.Name, "*") == name
 }
 
+// ParseDurationUnit returns the unit that a value of --duration-unit names. An empty value names none.
+func ParseDurationUnit(name string) (time.Duration, error) {
+	if name == "" {
+		return 0, nil
+	}
+	if name == "d" {
+		return 24 * time.Hour, nil
+	}
+	unit, err := time.ParseDuration("1" + name)
+	if err != nil || strings.ContainsAny(name, ".0123456789") {
+		return 0, fmt.Errorf("--duration-unit %q is not one of ns, us, ms, s, m, h and d", name)
+	}
+	return unit, nil
+}
+
+// WithUnit returns the nanoseconds of a time.Duration as a text such as 1m30s, and reports true. It returns
+// the cells of other schemas unchanged. The schema can be nil.
+func (s *Schema) WithUnit(c Cell) (Cell, bool) {
+	if s == nil || !s.Duration || c.Kind != NumberCell {
+		return c, false
+	}
+	n, err := strconv.ParseInt(c.Text, 10, 64)
+	if err != nil {
+		return c, false
+	}
+	return Cell{Text: time.Duration(n).String()}, true
+}
+
+// HasDurations reports whether a column for the records of a schema, which can be nil, holds durations.
+func (s *Schema) HasDurations(column string) bool {
+	member := s.member(column)
+	return (s != nil && s.Duration) || (member != nil && member.Duration)
+}
+
+// unitOf returns what a plain number in a cell counts if it becomes a duration, or 0 if that is unknown.
+func (c *converter) unitOf(cell Cell) time.Duration {
+	if cell.Nanoseconds {
+		return time.Nanosecond
+	}
+	return c.unit
+}
+
 // appendDuration adds the nanoseconds of a text that is not empty.
 func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) {
-	if d, ok := parseDuration(s); ok {
-		return strconv.AppendInt(b, int64(d), 10), nil
+	d, ok := parseDuration(s)
+	if n, isNumber := parseNumber(s); isNumber {
+		unit := c.unit
+		if unit == 0 && !n.isWholeSeconds() {
+			return nil, fmt.Errorf("%s has no unit, which %s needs: write it as in 30s or 1m30s, or name the unit of plain numbers, "+
+				"as in --duration-unit s; tables from farm 0.11 and earlier need --duration-unit ns", quote(s), t.Name)
+		}
+		count, err := c.numbers.json(s, &Type{Kind: Float, Name: t.Name})
+		if err != nil {
+			return nil, err
+		}
+		d, ok = multiply(count, max(unit, time.Nanosecond))
 	}
-	n, err := c.numbers.json(s, t)
-	if err != nil {
+	if !ok {
 		return nil, fmt.Errorf("%s is not a duration such as 1m30s or 00:01:30 of at most 292 years, which %s needs: "+
 			"use a float64 or a string, and convert it", quote(s), t.Name)
 	}
-	return append(b, n...), nil
+	return strconv.AppendInt(b, int64(d), 10), nil
 }
 
-// noteUnit reports a number that becomes a duration although the file gives it no unit.
-func (c *converter) noteUnit(cell Cell, t *Type) {
-	if t.isDuration() && !cell.Nanoseconds && !c.lacks(cell, t) && hasDoubtfulUnit(cell.Text) {
-		c.note("%s has no unit, so time.Duration takes such numbers as nanoseconds; for another unit, use a float64 and convert it", quote(cell.Text))
-	}
-}
-
-// hasDoubtfulUnit reports whether a text is a number that may count something else than nanoseconds. Zero and the
-// nanoseconds of whole seconds, as Go writes a timeout, leave no such doubt.
-func hasDoubtfulUnit(text string) bool {
+// isWholeSeconds reports whether a number is zero, or the nanoseconds of whole seconds, as Go writes a timeout.
+func (n *number) isWholeSeconds() bool {
 	const zerosOfSecond = "000000000"
-	n, ok := parseNumber(strings.TrimSpace(text))
-	if !ok || strings.Trim(n.whole+n.fraction, "0") == "" {
-		return false
+	isZero := strings.Trim(n.whole+n.fraction, "0") == ""
+	return isZero || (!n.hasPower && n.decimal == 0 && strings.HasSuffix(n.whole, zerosOfSecond))
+}
+
+// multiply returns a JSON number of units, rounded to nanoseconds. ok is false if a time.Duration cannot hold the
+// result, and for a fraction of nanoseconds, which is a sign of another unit.
+func multiply(count string, unit time.Duration) (d time.Duration, ok bool) {
+	x, ok := new(big.Rat).SetString(count)
+	if !ok || (unit == time.Nanosecond && !x.IsInt()) {
+		return 0, false
 	}
-	return n.hasPower || n.decimal != 0 || !strings.HasSuffix(n.whole, zerosOfSecond)
+	n, err := strconv.ParseInt(x.Mul(x, big.NewRat(int64(unit), 1)).FloatString(0), 10, 64)
+	return time.Duration(n), err == nil
 }
 
 // parseDuration reads a duration that names its units. A day has 24 hours.
@@ -95,4 +146,13 @@ func addDays(days, rest string) (time.Duration, bool) {
 	sum := new(big.Int).Mul(big.NewInt(n), big.NewInt(int64(24*time.Hour)))
 	sum.Add(sum, big.NewInt(int64(d)))
 	return time.Duration(sum.Int64()), sum.IsInt64()
+}
+
+// needsUnit reports whether a scalar of a JSON file is a duration that follows the rules of a table. JSON counts
+// nanoseconds, unless the user names a unit. But if nothing says that the file is JSON, a line with a small number
+// is as likely to come from seq or from a person.
+func (f *fitter) needsUnit(value []byte, t *Type) bool {
+	const digitsOfMillisecond = 7
+	isPlainLine := f.isGuessed && len(f.path) == 0 && len(value) < digitsOfMillisecond
+	return (f.conv.unit != 0 || isPlainLine) && t.isDuration()
 }

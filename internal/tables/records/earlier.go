@@ -13,6 +13,38 @@ import (
 // maxNamedColumns is the number of columns that one remark names.
 const maxNamedColumns = 20
 
+// elementOf returns the type of the elements of a list or map. It returns nil for other types and for nil.
+func elementOf(t types.Type) types.Type {
+	switch t := t.(type) {
+	case *types.Slice:
+		if row, ok := t.Elem().(*types.Named); ok && row.Obj().Pkg().Name() == "main" {
+			return row.Underlying()
+		}
+		return t.Elem()
+	case *types.Map:
+		return t.Elem()
+	}
+	return nil
+}
+
+// withoutPointer returns the type to which a pointer points, and true. It returns nil for any, which says
+// nothing about the values, and other types unchanged.
+func withoutPointer(t types.Type) (target types.Type, isPointer bool) {
+	if p, ok := t.(*types.Pointer); ok {
+		return p.Elem(), true
+	}
+	if t == nil || types.IsInterface(t) {
+		return nil, false
+	}
+	return t, false
+}
+
+// isBasic reports whether a type, which can be nil, is a predeclared one.
+func isBasic(t types.Type, kind types.BasicKind) bool {
+	b, ok := t.(*types.Basic)
+	return ok && b.Kind() == kind
+}
+
 // innerStruct returns the struct inside the lists, maps and pointers of an inferred type, or nil. It also returns the source
 // of the type, with only the word "struct" for that struct.
 func innerStruct(t types.Type) (inner *types.Struct, source string) {
@@ -59,7 +91,7 @@ func Changes(variable string, before, after types.Type) (remarks []string) {
 	var c changes
 	c.compare(variable, "", before, after)
 	if len(c.retyped) > 0 {
-		remarks = append(remarks, "since the last load, "+listFirst(c.retyped)+"; declare the type yourself to keep it")
+		remarks = append(remarks, "since the last load, "+listFirst(c.retyped))
 	}
 	if len(c.moved) > 0 {
 		remarks = append(remarks, "since the last load, "+listFirst(c.moved)+", also in the rows that other variables have kept")

@@ -35,11 +35,6 @@ func (f *Field) accepts(name string) bool {
 	return strings.EqualFold(f.Name, name) || strings.EqualFold(cmp.Or(f.Tag, f.Name), name)
 }
 
-// needsKey reports whether the field cannot show that an object has had no key for it.
-func (f *Field) needsKey() bool {
-	return !f.Type.mayBeNull() && !f.Type.takesJSON() && !f.behindPointer
-}
-
 // fields adds the fields that encoding/json sets in a struct, including embedded ones.
 func (t *Type) fields(s *types.Struct, depth int) {
 	for _, x := range jsonfields.OfChecked(s) {
@@ -200,90 +195,45 @@ func suggestTag(fields, columns []string) string {
 	return ""
 }
 
-// matchFields assigns columns to the fields of a struct, or to parameters. sample has the first
-// rows of the table.
-func (b *tableReader) matchFields(sample []row) error {
+// matchFields assigns columns to the fields of a struct, or to parameters.
+func (b *tableReader) matchFields() error {
 	if len(b.columns) == 0 {
 		return nil
 	}
-	filled := map[*Field]bool{}
-	assign := func(col *column, f *Field) {
-		filled[f] = true
-		col.typ, col.key = f.Type, append(appendText(nil, f.Name), ':')
-	}
-	names := make([]string, len(b.columns))
+	names, line := b.names(), max(b.header, 1)
+	fields := b.typ.assign(names)
+	fillsNone := !slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
 	for i := range b.columns {
-		b.columns[i].typ, names[i] = nil, b.columns[i].name
-	}
-	for i, f := range b.typ.assign(names) {
-		if f != nil {
-			assign(&b.columns[i], f)
+		col := &b.columns[i]
+		if fillsNone && b.numbered && len(b.columns) == len(b.typ.Fields) {
+			fields[i] = &b.typ.Fields[i]
+		}
+		col.typ = nil
+		if f := fields[i]; f != nil {
+			col.typ, col.field, col.key = f.Type, f.Name, append(appendText(nil, f.Name), ':')
+		} else if why := b.typ.unsettable(col.name); why != "" {
+			return at(line, "has the column %s, but %s", quote(col.name), why)
 		}
 	}
-	if len(filled) == 0 && b.numbered && len(b.columns) == len(b.typ.Fields) {
-		for i := range b.columns {
-			assign(&b.columns[i], &b.typ.Fields[i])
-		}
-	}
-	for _, c := range b.columns {
-		if why := b.typ.unsettable(c.name); why != "" && c.typ == nil {
-			return at(max(b.header, 1), "has the column %s, but %s", quote(c.name), why)
-		}
-	}
-	var missing []string
-	for i := range b.typ.Fields {
-		if f := &b.typ.Fields[i]; !filled[f] {
-			missing = append(missing, cmp.Or(f.Tag, f.Name))
-		}
-	}
-	what := fmt.Sprintf("no column is called %s; the columns are %s", strings.Join(missing, ", "), quote(strings.Join(names, ", ")))
-	if !b.typ.Tuple {
-		what += suggestTag(missing, names)
+	missing := b.typ.lacking(fields)
+	if b.survey != nil { // an inferred type has the columns of all its files
+		missing = slices.DeleteFunc(missing, func(name string) bool { return !b.typ.field(name).needsKey() })
 	}
 	switch {
 	case len(b.typ.Fields) == 0:
 		b.r.note("%s has no exported field, so the function gets none of the columns", b.typ.Name)
-	case len(missing) == 0:
-	case b.header == 0 && len(filled) == 0 && b.numbered:
+		return nil
+	case slices.ContainsFunc(fields, func(f *Field) bool { return f != nil }):
+		if len(missing) == 0 {
+			return nil
+		}
+		return at(line, "is the header of a table: %s; %s", b.typ.describeLack("column", missing, names), zeroAdvice(missing...))
+	case b.header == 0 && b.numbered:
 		return at(1, "begins a %s without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", tableOf(len(b.columns)), b.typ.Name, len(b.typ.Fields))
-	case b.typ.Tuple || len(filled) == 0:
-		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample, len(filled)))
-		if !b.onlyNulls(sample) {
-			return b.noFields
-		}
-	default:
-		b.r.note("%s%s", what, b.suggestHeader(sample, len(filled)))
 	}
-	return nil
-}
-
-// onlyNulls reports whether a table begins like one into which farm wrote only null.
-func (b *tableReader) onlyNulls(sample []row) bool {
-	rows := b.data(sample)
-	return len(b.columns) == 1 && b.columns[0].name == valueColumn && len(rows) > 0 && !slices.ContainsFunc(rows, func(r row) bool { return !r.empty() })
-}
-
-// suggestHeader returns advice about --header for a table whose header has filled only some fields, or "".
-func (b *tableReader) suggestHeader(sample []row, filled int) string {
-	for i := range sample {
-		r := &sample[i]
-		if r.line == b.header && b.guessed && !b.titled && r.hasNumber() && !b.namesField(r) && len(r.cells) == len(b.typ.Fields) {
-			return "; if the table has no names, --header none fills the fields in their order"
-		}
-		if r.line > b.header && !b.schema && b.namedFields(r) > filled {
-			return fmt.Sprintf("; --header %d takes the names from line %d", r.line, r.line)
-		}
+	advice := ""
+	if len(names) == len(b.typ.Fields) && !b.schema {
+		advice = "; if the table has no names, --header none fills the fields in their order"
 	}
-	return ""
-}
-
-// namedFields returns the number of cells of r that have the name of a field.
-func (b *tableReader) namedFields(r *row) int {
-	n := 0
-	for _, c := range r.cells {
-		if b.known(c.Text) {
-			n++
-		}
-	}
-	return n
+	return at(line, "is the header of a table: %s%s", b.typ.describeLack("column", b.typ.Names(), names), advice)
 }

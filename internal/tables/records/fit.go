@@ -8,6 +8,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"farm/internal/tables/scan"
 )
 
 // members yields the keys and values of a valid JSON object, or the elements of an array with
@@ -34,13 +36,11 @@ func members(b []byte) iter.Seq2[[]byte, []byte] {
 // cutValue splits a part of valid JSON after its first key or value.
 func cutValue(b []byte) (value, rest []byte) {
 	b = bytes.TrimLeft(b, blank+",:")
-	var f framer
-	for i, c := range b {
-		if f.ends(c) {
-			return trimBlank(b[:f.length(i)]), b[f.length(i):]
-		}
+	if len(b) == 0 {
+		return nil, nil
 	}
-	return trimBlank(b), nil
+	end := skipValue(b, 0)
+	return b[:end], b[end:]
 }
 
 // keyText returns the text of a valid JSON string.
@@ -124,7 +124,8 @@ func (t *Type) unfit(value []byte) ([]byte, *Type) {
 	return nil, nil
 }
 
-// fitter converts JSON records for the type of the function, and reports keys and values that do not reach it.
+// fitter converts JSON records for the type of the function. The records of a file follow the rules of tables. Arguments
+// can be partial, so there a key or value that does not reach the function gets only a note.
 type fitter struct {
 	scanner
 	r     *Reader
@@ -133,18 +134,20 @@ type fitter struct {
 	max   int
 	conv  converter
 
-	strict, namesMisfit bool   // as in ReaderOptions
-	setsPrivate         bool   // likewise
-	hasPositions        bool   // Record.Line is the position of an input, from 0
-	skipsUnfitKeys      bool   // a key that has only the words of a field stays unread if its value does not fit
-	skipNote            string // if the current key is such a key: the format of its note
-	hasUnreadKey        bool   // some key has filled no field
-	failure             string // the note about the first record that its function cannot read
+	strict, partial bool   // as in ReaderOptions
+	setsPrivate     bool   // likewise
+	hasPositions    bool   // Record.Line is the position of an input, from 0
+	skipsUnfitKeys  bool   // a key that has only the words of a field stays unread if its value does not fit
+	skipNote        string // if the current key is such a key: the format of its note
+	hasUnreadKey    bool   // some key has filled no field
+	failure         string // the note about the first record that its function cannot read
 
 	held    []Record // records that the scanner has returned before their turn
 	heldErr error    // the error that follows them
 	record  Record   // the current one
 	path    []step   // to the current part of it
+	misfit  string   // the cause why it does not fit, or ""
+	fileErr error    // a cause that concerns all records
 
 	known    map[*Field]*knownKeys // by the first field of a struct
 	similar  map[similarKey]keyUse
@@ -152,19 +155,19 @@ type fitter struct {
 	styles   map[string]style      // by place
 	searched map[string]bool       // the places for which the fitter has looked ahead
 	noted    map[string]bool       // see noteAt
-	lacked   map[*Field]bool       // the fields whose missing key has a note
+	settled  map[*Field]bool       // the fields that some object has filled, or if partial, whose missing key has a note
 
-	begun       bool
-	hasUnitNote bool // a duration without a unit has a note
-	unfits      int  // number of records with an object of which no key fits
+	begun     bool
+	isGuessed bool // neither a flag nor the name of the file says that it is JSON
+	unfits    int  // number of records with an object of which no key fits
 }
 
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
 		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, conv: newConverter(o),
-		strict: o.Strict, namesMisfit: o.NamesMisfit, setsPrivate: o.SetsPrivate,
+		strict: o.Strict, partial: o.Partial, setsPrivate: o.SetsPrivate,
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
-		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, lacked: map[*Field]bool{},
+		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, settled: map[*Field]bool{},
 	}
 	f.typ = f.whole
 	if o.JSONType != nil && o.JSONType.Kind == List { // the file can have the elements without the list
@@ -201,30 +204,52 @@ func (f *fitter) take() (rec Record, err error) {
 }
 
 func (f *fitter) next() (Record, error) {
-	rec, err := f.take()
-	if err != nil {
-		if f.unfits > 1 {
-			f.r.note("%d records have no key that fits a field", f.unfits)
-			f.unfits = 0
+	for {
+		rec, err := f.take()
+		if err != nil {
+			if f.unfits > 1 {
+				f.r.note("%d records have no key that fits a field", f.unfits)
+				f.unfits = 0
+			}
+			return Record{}, err
 		}
-		return Record{}, err
+		rec.JSON = f.convert(rec)
+		keep := true
+		if f.misfit != "" {
+			keep, _, err = f.r.settleUnfit(unfitRow, rec.Line, f.misfit)
+		}
+		if len(rec.JSON) > max(f.max, len(f.record.JSON)) {
+			err = scan.TooLong(rec.Line, f.max)
+		}
+		if err = cmp.Or(f.fileErr, err); err != nil {
+			return Record{}, err
+		}
+		if keep {
+			return rec, nil
+		}
 	}
-	f.record = rec
+}
+
+// convert returns a record with its conversions, and makes it the current one.
+func (f *fitter) convert(rec Record) []byte {
+	f.record, f.misfit = rec, ""
 	t := f.typ
 	if rec.JSON[0] == '[' || isNull(rec.JSON) {
 		t = f.whole
 	}
 	if !f.begun || !f.fitsAsItIs(rec.JSON, t) {
-		rec.JSON = f.convert(rec.JSON, t)
-		f.noteKeys(rec, t)
+		if converted := f.fit(rec.JSON, t); converted != nil {
+			rec.JSON = converted
+		}
+		if f.partial {
+			f.noteKeys(rec, t)
+		}
+		f.begun = true
 	}
 	if t.renames {
-		rec.JSON = t.appendRenamed(nil, rec.JSON)
+		return t.appendRenamed(nil, rec.JSON)
 	}
-	if len(rec.JSON) > max(f.max, len(f.record.JSON)) {
-		return Record{}, tooLong(rec.Line, f.max)
-	}
-	return rec, nil
+	return rec.JSON
 }
 
 // position returns the words for the position of the current record.
@@ -243,14 +268,6 @@ func (f *fitter) subject() string {
 	return "the record on " + f.position()
 }
 
-// convert returns the current record with its conversions.
-func (f *fitter) convert(record []byte, t *Type) []byte {
-	if converted := f.fit(record, t); converted != nil {
-		return converted
-	}
-	return record
-}
-
 // noteKeys reports a record of which no key fits, and a first record in which a key misses its field.
 func (f *fitter) noteKeys(rec Record, typ *Type) {
 	if object, t := typ.unfit(rec.JSON); object != nil && !f.hasPrivateKey(object, t) {
@@ -266,7 +283,6 @@ func (f *fitter) noteKeys(rec Record, typ *Type) {
 	} else if !f.begun {
 		f.noteFirstKeys(rec.JSON, typ)
 	}
-	f.begun = true
 }
 
 // noteFirstKeys reports an object, or the first one in a list, with a key that misses the field for which it is probably meant.

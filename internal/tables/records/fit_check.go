@@ -16,7 +16,8 @@ type knownKey struct {
 	quoted  []byte
 	field   *Field // nil if the key has the name of none
 	similar bool   // it has only the same words as a field
-	seenIn  *int   // nil unless the key is awaited: the number of the last object that had a key for the field
+	awaited bool   // each object must have a key for the field
+	seenIn  *int   // nil without a field: the number of the last object that had a key for it
 }
 
 // knownKeys has the keys for one struct, in the order of their first appearance.
@@ -24,7 +25,8 @@ type knownKeys struct {
 	list  []knownKey
 	index map[string]int
 
-	awaited map[*Field]*int // knownKey.seenIn for each field whose missing key needs a note
+	seenIn  map[*Field]*int // knownKey.seenIn for each field
+	awaited map[*Field]bool // see fitter.awaitsKey
 	objects int             // the number of objects so far
 }
 
@@ -42,17 +44,20 @@ func (f *fitter) skipFitting(b []byte, at int, t *Type) int {
 	switch first := b[at]; {
 	case t.Kind == Any, t.Kind == Other, t.takesJSON():
 	case first == 'n':
-		if !t.mayBeNull() && t.Kind != String {
+		if !t.takesEmpty() {
 			return unsure
 		}
-	case t.Kind == Bytes, t.Quoted:
+	case t.Kind == Bytes && first != '[', t.Quoted:
+		if !t.mayReadEncoded(b[at:skipValue(b, at)]) {
+			return unsure
+		}
 	case first == '{' && t.Kind == Struct && !t.Tuple:
 		return f.skipStruct(b, at, t)
 	case first == '{', first == '[':
 		return f.skipMembers(b, at, t)
 	default:
 		end := skipValue(b, at)
-		if !t.reads(b[at:end]) || t.overflows(b[at:end]) || (t.Kind == Integer && f.lacksUnit(b[at:end], t)) {
+		if !t.reads(b[at:end]) || t.overflows(b[at:end]) || (t.Kind == Integer && f.needsUnit(b[at:end], t)) {
 			return unsure
 		}
 		return end
@@ -91,7 +96,7 @@ func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 	}
 	known := f.keysFor(t)
 	known.objects++
-	hasField, lacking := false, len(known.awaited)
+	object, hasField, lacking := known.objects, false, len(known.awaited)
 	at = skipSeparators(b, at+1)
 	for i := 0; b[at] != '}'; i++ {
 		if i >= len(known.list) || !bytes.HasPrefix(b[at:], known.list[i].quoted) {
@@ -101,9 +106,12 @@ func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 			return unsure
 		}
 		key := &known.list[i]
-		if key.seenIn != nil && *key.seenIn != known.objects {
-			*key.seenIn = known.objects
-			lacking--
+		if key.seenIn != nil {
+			if *key.seenIn == object { // the field has two keys
+				return unsure
+			}
+			*key.seenIn = object
+			lacking -= boolInt(key.awaited)
 		}
 		var inner *Type
 		if key.field != nil {
@@ -128,10 +136,11 @@ func (f *fitter) keysFor(t *Type) *knownKeys {
 	if known := f.known[&t.Fields[0]]; known != nil {
 		return known
 	}
-	known := &knownKeys{index: map[string]int{}, awaited: map[*Field]*int{}}
+	known := &knownKeys{index: map[string]int{}, seenIn: map[*Field]*int{}, awaited: map[*Field]bool{}}
 	for i := range t.Fields {
+		known.seenIn[&t.Fields[i]] = new(int)
 		if f.awaitsKey(&t.Fields[i]) {
-			known.awaited[&t.Fields[i]] = new(int)
+			known.awaited[&t.Fields[i]] = true
 		}
 	}
 	f.known[&t.Fields[0]] = known
@@ -148,7 +157,7 @@ func (k *knownKeys) find(quoted []byte, t *Type) int {
 	}
 	name := keyText(quoted)
 	key := knownKey{quoted: slices.Clone(quoted), field: t.field(name)}
-	key.seenIn = k.awaited[key.field]
+	key.seenIn, key.awaited = k.seenIn[key.field], k.awaited[key.field]
 	key.similar = key.field == nil && t.similarField(name) != nil
 	k.index[string(quoted)] = len(k.list)
 	k.list = append(k.list, key)

@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/tables/codecs"
 )
 
 const checkedRow = "struct{ID int; Name string `json:\",omitempty\"`; UnitPrice *float64; Values []float64; In *struct{N int}; By map[string]bool; At *time.Time; Any any}"
@@ -24,7 +26,8 @@ func TestQuickCheckAgreesWithTheConversion(t *testing.T) {
 	accepted := 0
 	for seed := range seeds.Range(20, 200) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		quick := newFitter(nil, &Reader{}, &ReaderOptions{Type: typ})
+		o := &ReaderOptions{Type: typ.withZeros([]string{"ID,Values,By,Any"}), Partial: seed%2 == 0}
+		quick := newFitter(nil, &Reader{}, o)
 		for range 200 {
 			var parts []string
 			for range 1 + rnd.IntN(3) {
@@ -35,15 +38,15 @@ func TestQuickCheckAgreesWithTheConversion(t *testing.T) {
 			if !json.Valid(record) {
 				t.Fatalf("%s is not JSON", record)
 			}
-			end := quick.skipFitting(record, 0, typ)
+			end := quick.skipFitting(record, 0, o.Type)
 			if end == unsure {
 				continue
 			}
 			accepted++
-			slow := newFitter(&jsonReader{}, &Reader{}, &ReaderOptions{Type: typ})
-			converted := slow.fit(record, typ)
+			slow := newFitter(nil, &Reader{}, o)
+			converted := slow.fit(record, o.Type)
 			unfit, _ := typ.unfit(record)
-			if end != len(record) || converted != nil || unfit != nil || len(slow.r.notes) > 0 {
+			if end != len(record) || converted != nil || unfit != nil || len(slow.r.notes) > 0 || slow.misfit != "" {
 				t.Fatalf("seed %d: %s ends at %d, becomes %s, and has the notes %q", seed, record, end, converted, slow.r.notes)
 			}
 		}
@@ -54,8 +57,8 @@ func TestQuickCheckAgreesWithTheConversion(t *testing.T) {
 }
 
 func TestRecordsThatFitAreOnlyCopied(t *testing.T) {
-	const line = `{"id": 12345, "name": "some text", "unitPrice": null, "values": [1.5, 2.5], "in": {"n": 1}, "other": [{}]}` + "\n"
-	r, err := NewReader(strings.NewReader(strings.Repeat(line, 1000)), "a.jsonl", ReaderOptions{MaxRecord: 1 << 20, Type: compileInferred(t, checkedRow)})
+	const line = `{"id": 12345, "name": "some text", "unitPrice": null, "values": [1.5, 2.5], "in": {"n": 1}, "by": {}, "any": 1, "other": [{}]}` + "\n"
+	r, err := NewReader(strings.NewReader(strings.Repeat(line, 1000)), "a.jsonl", ReaderOptions{MaxRecord: 1 << 20, Codecs: codecs.All{}, Type: compileInferred(t, checkedRow)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +72,7 @@ func TestRecordsThatFitAreOnlyCopied(t *testing.T) {
 	}
 }
 
-// Each field that cannot be nil is named once, with the first record that lacks its key.
+// In arguments, each field that cannot be nil is named once, with the first record that lacks its key.
 func TestMissingKeysAreReportedOnce(t *testing.T) {
 	typ := compileInferred(t, "struct{ID, A, B int; C string; P *int; L []int; O int `json:\",omitempty\"`}")
 	values := map[string]string{"A": "1", "B": "2.0", "C": `"x"`, "P": "1", "L": "[]", "O": "1", "other": "1"}
@@ -90,7 +93,7 @@ func TestMissingKeysAreReportedOnce(t *testing.T) {
 			file += "{" + strings.Join(parts, ",") + "}\n"
 		}
 		got := map[string][]string{}
-		for _, note := range readAll(strings.NewReader(file), "a.jsonl", ReaderOptions{Type: typ}).notes {
+		for _, note := range readAll(strings.NewReader(file), "a.jsonl", ReaderOptions{Type: typ, Partial: true}).notes {
 			start, _, _ := strings.Cut(note, ", and such a field")
 			line, keys, _ := strings.Cut(strings.TrimPrefix(start, "the record on line "), " has no key ")
 			for key := range strings.SplitSeq(strings.ReplaceAll(keys, `"`, ""), ", ") {
@@ -111,16 +114,19 @@ func TestMissingKeysInsideRecords(t *testing.T) {
 		{"a.jsonl", `{"n":1}`, "struct{N int; *inner}\ntype inner struct{M int}", "", ""},
 		{"a.jsonl", `{"n":1}`, "struct{N int; inner}\ntype inner struct{M int}", "", `no key "M"`},
 	} {
-		c.check(t, ReaderOptions{})
+		c.check(t, ReaderOptions{Partial: true})
 	}
 }
 
-func TestDurationsOfJSONNeedAUnit(t *testing.T) {
-	typ := &Type{Kind: Integer, Name: "time.Duration", Bits: 64}
-	for text, want := range map[string]int{"0\n90000\n5\n": 1, "0\n\"90\"\n": 1, "0\n\"1m30s\"\n": 0, "5000000000\n-90000000000\n": 0, "5000000000\n2592000000\n": 1} {
-		notes := readAll(strings.NewReader(text), "a.jsonl", ReaderOptions{Type: typ}).notes
-		if len(notes) != want || (want > 0 && !strings.Contains(notes[0], "line 2 has a number without a unit")) {
-			t.Errorf("%q has the notes %q", text, notes)
-		}
+func TestDurationsOfJSON(t *testing.T) {
+	for _, c := range []example{
+		{name: "a.jsonl", text: "30\n9e1\n\"1s\"\n", want: "30 90 1000000000"},
+		{name: "a.jsonl", text: "0\n30\n1.5\n", o: ReaderOptions{DurationUnit: time.Millisecond}, want: "0 30000000 1500000"},
+		{name: "-", text: "0\n1234567\n", want: "0 1234567"},
+		{name: "-", text: "0\n30\n", want: "0", says: "has no unit"},
+		{name: "-", text: "30\n", o: ReaderOptions{DurationUnit: time.Second}, want: "30000000000"},
+	} {
+		c.o.Type = &Type{Kind: Integer, Name: "time.Duration", Bits: 64}
+		c.run(t)
 	}
 }

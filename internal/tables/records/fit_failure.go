@@ -1,6 +1,8 @@
 package records
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -8,8 +10,7 @@ import (
 	"strings"
 )
 
-// The functions in this file find the records that their function or variable cannot read. They
-// report only certain failures.
+// The functions in this file find the records that do not fit their function or variable.
 
 // takesMembers reports whether the type may read an object or a list with a number of members.
 func (t *Type) takesMembers(isObject bool, count int) bool {
@@ -19,7 +20,7 @@ func (t *Type) takesMembers(isObject bool, count int) bool {
 	case isObject:
 		return t.Kind == Struct || t.Kind == Map
 	}
-	return t.Kind == List || t.Kind == Map // a map can be a list of pairs
+	return t.Kind == List || t.Kind == Bytes || t.Kind == Map // a map can be a list of pairs
 }
 
 // overflows reports whether the type is an integer that cannot hold a whole JSON number.
@@ -51,6 +52,14 @@ func (t *Type) readsEncoded(value []byte) bool {
 	return json.Valid(value) && t.reads(value)
 }
 
+// mayReadEncoded is a faster readsEncoded, which leaves the check of base64 to the function.
+func (t *Type) mayReadEncoded(value []byte) bool {
+	if t.Kind == Bytes {
+		return value[0] == '"'
+	}
+	return t.readsEncoded(value) || isNotFiniteJSON(value)
+}
+
 // The notes about a key that stays unread. They get its place and the name of its field.
 const (
 	unfitKeyNote     = "has a value%s that does not fit the field %s, which stays zero"
@@ -72,41 +81,152 @@ func (f *fitter) maySkipKey() bool {
 	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s step) bool { return s.similar != nil })
 }
 
-// noteUnreadable reports the current part of the record, which has neither the form of its type nor a conversion.
-func (f *fitter) noteUnreadable(value []byte, t *Type) {
-	if f.maySkipKey() {
-		f.skipNote = unfitKeyNote
-		return
-	}
+// reportUnreadable reports the current part of the record, which has neither the form of its type nor a conversion.
+// why is the error of the conversion, if there was one.
+func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	mayHaveOwnForm := t.isImported() && (t.Kind == Struct || t.Kind == String)
-	if !mayHaveOwnForm {
-		f.noteFailure("has %s%s, which does not fit %s", value, t)
+	switch {
+	case f.maySkipKey():
+		f.skipNote = unfitKeyNote
+	case mayHaveOwnForm:
+	case why != nil && !f.partial:
+		f.reportFailure(fmt.Sprintf("cannot be read%s: %v", f.where(), why))
+	default:
+		f.reportFailure(fmt.Sprintf("has %s%s, which does not fit %s", shorten(value), f.where(), t.Name))
 	}
 }
 
-// noteFailure reports the first input that will fail. The format gets the JSON, its place and the name of the type.
-func (f *fitter) noteFailure(format string, value []byte, t *Type) {
-	const shown = 60
-	if !f.namesMisfit || f.failure != "" {
-		return
+// reportFailure reports a record that its function cannot read. Of the inputs of a program or request, only
+// the first gets a note.
+func (f *fitter) reportFailure(cause string) {
+	switch {
+	case !f.partial:
+		f.misfit = cmp.Or(f.misfit, cause)
+	case f.hasPositions && f.failure == "":
+		f.failure = f.subject() + " " + cause
+		f.r.note("%s", f.failure)
 	}
+}
+
+// shorten returns the beginning of some JSON for a message.
+func shorten(value []byte) string {
+	const shown = 60
 	text := string(compactLines(value))
 	if len(text) > shown {
 		text = text[:shown] + "…"
 	}
-	f.failure = f.subject() + " " + fmt.Sprintf(format, strings.ToValidUTF8(text, ""), f.where(), t.Name)
-	f.r.note("%s%s", f.failure, f.missingAdvice(value, t))
+	return strings.ToValidUTF8(text, "")
 }
 
-// missingAdvice returns the remedy for a text such as "n/a" in place of a value, or "".
-func (f *fitter) missingAdvice(value []byte, t *Type) string {
-	text := CellOf(value).Text
-	if value[0] != '"' || !isPlaceholder(text) || f.conv.isMissing(text) {
+// refuse reports the current part of a file's record, which the function would read, but wrongly. It returns
+// a replacement that the function cannot read.
+func (f *fitter) refuse(t *Type, cause string) []byte {
+	f.reportFailure(cause)
+	return appendUnfit(nil, t, f.record.Line, cause)
+}
+
+// refuseGap is refuse for a missing value of a type that needs one.
+func (f *fitter) refuseGap(what string, t *Type) []byte {
+	cause := (&noValueError{what + f.where(), t}).Error()
+	for _, s := range slices.Backward(f.path) {
+		if s.isField {
+			return f.refuse(t, cause+", or "+zeroAdvice(keyText(s.key)))
+		}
+	}
+	return f.refuse(t, cause)
+}
+
+// withoutGaps removes the entries without a value from a map, as a row of a table does.
+func (f *fitter) withoutGaps(keys, values [][]byte, elem *Type) (_, _ [][]byte) {
+	n := 0
+	for i, value := range values {
+		if !isNull(value) && (len(f.conv.missing) == 0 || !f.conv.lacks(CellOf(value), elem)) {
+			keys[n], values[n] = keys[i], value
+			n++
+		}
+	}
+	return keys[:n], values[:n]
+}
+
+// checkKeys returns the cause why the keys of an object in a file do not fit a struct, or "". fields has the field
+// of each key, or nil.
+func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cause string) {
+	if f.partial || (t.isImported() && len(t.Fields) == 0) {
 		return ""
 	}
-	advice := "; if it marks a missing value, add --missing " + quote(text)
-	if !t.Pointer {
-		advice += " and use *" + t.Name
+	for i, field := range fields {
+		if field == nil {
+			f.checkSettable(t, keyText(keys[i]))
+			continue
+		}
+		f.settle(t, field)
+		if j := slices.Index(fields, field); j < i && field.Tag == "" && !bytes.Equal(values[i], values[j]) {
+			return fmt.Sprintf("has two values for the field %s%s, under the keys %s and %s", field.Name, f.where(), keys[j], keys[i])
+		}
 	}
-	return advice
+	var absent, gaps []string
+	mayFail := f.r.failsUnfit || len(f.r.rowRules) > 0 // a misspelt field must not cost all records
+	for i := range t.Fields {
+		field := &t.Fields[i]
+		switch name := cmp.Or(field.Tag, field.Name); {
+		case !f.awaitsKey(field) || slices.Contains(fields, field):
+		case (mayFail || !field.needsKey()) && !f.hasKeyAnywhere(t, field):
+			absent = append(absent, name)
+		case field.needsKey():
+			gaps = append(gaps, name)
+		}
+	}
+	fillsNone := !f.begun && len(f.path) == 0 && len(keys) > 0 && len(t.Fields) > 0 && !slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
+	if fillsNone && len(absent)+len(gaps) == 0 && !f.hasPrivateKey(f.record.JSON, t) && !f.hasKeyAnywhere(t, nil) {
+		absent = t.Names()
+	}
+	if len(absent)+len(gaps) == 0 {
+		return ""
+	}
+	names, list := keysOf(joinMembers([]byte("{}"), keys, values))
+	missing := slices.Concat(absent, gaps)
+	cause = fmt.Sprintf("does not fit%s: %s; %s", f.where(), t.describeLack("key", missing, names), zeroAdvice(missing...))
+	if fillsNone && list != "" {
+		cause = fmt.Sprintf("does not fit: %s; if the records are the list under %s, give farm only this list, as with jq", t.describeLack("key", missing, names), quote(list))
+	}
+	if len(absent) > 0 || (fillsNone && list != "") {
+		f.fileErr = at(f.record.Line, "%s", cause)
+	}
+	return cause
+}
+
+// checkSettable refuses the file if a key means a field that JSON cannot set.
+func (f *fitter) checkSettable(t *Type, key string) {
+	if len(t.Private)+len(t.Hidden) == 0 || f.fillsPrivate(t, key) {
+		return
+	}
+	if why := t.unsettable(key); why != "" {
+		f.fileErr = at(f.record.Line, "has the key %s, but %s", quote(key), why)
+	}
+}
+
+// settle records that the file has a key for a field of a struct.
+func (f *fitter) settle(t *Type, field *Field) {
+	if !f.settled[field] {
+		f.settled[field] = true
+		delete(f.known, &t.Fields[0]) // it counts the awaited keys
+	}
+}
+
+// hasKeyAnywhere reports whether some object at the current place has a key for a field of a struct, or for
+// any field if that is nil. A type that %load has inferred can come from other files too.
+func (f *fitter) hasKeyAnywhere(t *Type, field *Field) bool {
+	isKnown := f.settled[field] || f.r.survey != nil
+	hasKey := isKnown || f.search(func(object []byte) bool {
+		if object[0] != '{' {
+			return false
+		}
+		keys, _ := keysOf(object)
+		keys = slices.DeleteFunc(keys, func(key string) bool { return t.field(key) == nil && t.similarField(key) == nil })
+		return slices.ContainsFunc(t.assign(keys), func(other *Field) bool { return other != nil && (field == nil || other == field) })
+	})
+	if hasKey && field != nil {
+		f.settle(t, field)
+	}
+	return hasKey
 }

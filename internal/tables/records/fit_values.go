@@ -21,7 +21,7 @@ type step struct {
 }
 
 // fit returns a part of a JSON record, converted for a type like a cell of a table. It returns nil if nothing changes.
-// A value that the function can read keeps its bytes, and one that has no conversion fails later, as an input.
+// A value that the function can read keeps its bytes.
 func (f *fitter) fit(value []byte, t *Type) []byte {
 	if t == nil {
 		return nil
@@ -36,25 +36,37 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	case t.Kind == Any, t.Kind == Other, t.takesJSON():
 		return nil
 	case isNull(value):
-		if !t.mayBeNull() && t.Kind != String {
-			f.noteAt("has null%s, which %s gets as the zero value; use *%[2]s, which is nil for missing values", t.Name)
-		}
-		return nil
-	case t.Kind == Bytes, t.Quoted:
+		return f.fitNull(t)
+	case t.Kind == Bytes && (value[0] != '[' || f.partial), t.Quoted:
 		if f.maySkipKey() && !t.readsEncoded(value) {
 			f.skipNote = unfitKeyNote
+		}
+		if !f.partial && !t.mayReadEncoded(value) {
+			f.reportUnreadable(value, t, nil)
 		}
 		return nil
 	case value[0] == '{', value[0] == '[':
 		return f.fitMembers(value, t)
 	case t.Kind.scalar():
-		converted := f.fitScalar(value, t)
-		if converted == nil && (!t.reads(value) || t.overflows(value)) {
-			f.noteUnreadable(value, t)
+		converted, err := f.fitScalar(value, t)
+		if converted == nil && (err != nil || !t.reads(value) || t.overflows(value)) {
+			f.reportUnreadable(value, t, err)
 		}
 		return converted
 	}
-	f.noteUnreadable(value, t)
+	f.reportUnreadable(value, t, nil)
+	return nil
+}
+
+// fitNull is like fit for null. The scanner has decided about a whole record of a file that is null.
+func (f *fitter) fitNull(t *Type) []byte {
+	switch {
+	case t.takesEmpty():
+	case f.partial:
+		f.noteAt("has null%s, which %s gets as the zero value; use *%[2]s, which is nil for missing values", t.Name)
+	case len(f.path) > 0:
+		return f.refuseGap("has null", t)
+	}
 	return nil
 }
 
@@ -64,17 +76,27 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 	for key, member := range members(value) {
 		keys, values = append(keys, key), append(values, member)
 	}
-	if value[0] == '[' && t.resizes(len(values)) {
+	if value[0] == '[' && t.resizes(len(values)) && f.partial {
 		f.noteAt("has a list%s of another length than %s, which "+resizeRemark, t.Name)
+	} else if err := t.checkLength(len(values)); err != nil && value[0] == '[' {
+		return f.refuse(t, fmt.Sprintf("cannot be read%s: %v", f.where(), err))
 	}
 	if !t.takesMembers(value[0] == '{', len(values)) {
-		f.noteUnreadable(value, t)
+		f.reportUnreadable(value, t, nil)
 	}
 	var fields []*Field
+	changed := false
 	if t.Kind == Struct && !t.Tuple && value[0] == '{' {
 		fields = f.fieldsFor(t, keys)
+		if cause := f.checkKeys(t, keys, values, fields); cause != "" {
+			return f.refuse(t, cause)
+		}
 	}
-	changed := false
+	if t.Kind == Map && value[0] == '{' && !f.partial && t.Elem.isOmittedFromMaps() {
+		all := len(keys)
+		keys, values = f.withoutGaps(keys, values, t.Elem)
+		changed = len(keys) < all
+	}
 	for i, key := range keys {
 		var inner *Type
 		next := step{key: key, index: i, isField: fields != nil}
@@ -87,7 +109,7 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 				next.similar = fields[i]
 			}
 		case f.strict && t.field(keyText(key)) == nil && !f.fillsPrivate(t, keyText(key)):
-			f.noteFailure("has the key %s%s, for which %s has no field", key, t)
+			f.reportFailure(fmt.Sprintf("has the key %s%s, for which %s has no field", shorten(key), f.where(), t.Name))
 		default:
 			f.hasUnreadKey = true
 		}
@@ -169,12 +191,19 @@ func (f *fitter) fieldsFor(t *Type, keys [][]byte) []*Field {
 		}
 	}
 	f.assigned[id] = assignment{slices.Clone(keys), fields}
-	f.noteLacking(t, names, fields)
+	if f.partial {
+		f.noteLacking(t, names, fields)
+	}
 	return fields
 }
 
-// awaitsKey reports whether an object without a key for a field needs a note.
-func (f *fitter) awaitsKey(field *Field) bool { return field.needsKey() && !f.lacked[field] }
+// awaitsKey reports whether an object without a key for a field needs a closer look.
+func (f *fitter) awaitsKey(field *Field) bool {
+	if f.partial {
+		return !field.Type.mayBeNull() && !field.Type.takesJSON() && !field.behindPointer && !f.settled[field]
+	}
+	return field.needsKey() || (!field.isOptional() && !f.settled[field])
+}
 
 // noteLacking reports the fields that stay zero because the current object has no key for them, each only once. filled has
 // the field for each of the keys, or nil.
@@ -187,7 +216,7 @@ func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
 	var names []string
 	for i := range t.Fields {
 		if field := &t.Fields[i]; f.awaitsKey(field) && !slices.Contains(filled, field) {
-			f.lacked[field] = true
+			f.settled[field] = true
 			names = append(names, quote(cmp.Or(field.Tag, field.Name)))
 		}
 	}
@@ -200,11 +229,6 @@ func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
 		remark += "; the keys are " + quote(strings.Join(keys, ", "))
 	}
 	f.noteOnce(f.place(false)+names[0], remark)
-}
-
-// lacksUnit reports whether a text, number or bool is the first duration of the file with a doubtful unit.
-func (f *fitter) lacksUnit(value []byte, t *Type) bool {
-	return !f.hasUnitNote && t.isDuration() && hasDoubtfulUnit(CellOf(value).Text)
 }
 
 // similarKey is a key that has only the same words as a field.
@@ -248,21 +272,23 @@ func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 	}
 	f.similar[key] = keyDistinct
 	if use == keyFills {
-		f.r.note("%s has both %s and %s, but in earlier records farm has read %[3]s as the field %s; if they differ, give %[3]s a field of its own",
-			f.subject(), quote(keys[own]), quote(name), key.field.Name)
+		cause := fmt.Sprintf("has both %s and %s, but in earlier records farm has read %[2]s as the field %s; if they differ, give %[2]s a field of its own",
+			quote(keys[own]), quote(name), key.field.Name)
+		if f.partial {
+			f.r.note("%s %s", f.subject(), cause)
+		} else {
+			f.fileErr = at(f.record.Line, "%s", cause)
+		}
 	}
 	return false
 }
 
-// fitScalar is like fit for a text, number or bool.
-func (f *fitter) fitScalar(value []byte, t *Type) []byte {
+// fitScalar is like fit for a text, number or bool. The error tells why the value has no conversion.
+func (f *fitter) fitScalar(value []byte, t *Type) ([]byte, error) {
 	isMissing := t.Kind != String && len(f.conv.missing) > 0 && f.conv.lacks(CellOf(value), t)
-	if !isMissing && f.lacksUnit(value, t) {
-		f.hasUnitNote = true
-		f.noteAt("has a number without a unit%s, so %s takes it as nanoseconds; for another unit, such as the milliseconds of pandas, use a float64 and convert it", t.Name)
-	}
-	if !isMissing && t.reads(value) {
-		return nil
+	needsUnit := f.needsUnit(value, t)
+	if !isMissing && !needsUnit && t.reads(value) {
+		return nil, nil
 	}
 	place, cell := f.place(false), CellOf(value)
 	s := f.styles[place]
@@ -270,26 +296,18 @@ func (f *fitter) fitScalar(value []byte, t *Type) []byte {
 		s = f.lookAhead(place)
 	}
 	f.conv.use(s)
-	if value := f.conv.numbers.withBorrowedSign(cell, t); value != "" {
-		f.noteAt("has a number%s that farm reads as %s, because another field has a decimal comma (--decimal sets the decimal sign)", value)
-	}
+	cell.Nanoseconds = !needsUnit
 	out, err := f.conv.appendCell(nil, cell, t)
 	f.styles[place] = f.conv.style()
-	if err == nil {
-		return out
-	}
-	if isMissing && t.reads(value) {
-		f.noteAt("has a value of --missing%s, which %s gets as it is; use *%[2]s, which is nil for missing values", t.Name)
-	} else if t.Kind == Time || isMissing {
+	switch {
+	case err == nil:
+		return out, nil
+	case isMissing && !f.partial:
+		return f.refuseGap("has "+shorten(value), t), nil
+	case t.Kind == Time && f.partial:
 		f.noteAt("has a value%s that cannot be converted: %v", err)
 	}
-	if isMissing || isPlaceholder(cell.Text) { // the field is right, and only this record lacks its value
-		return nil
-	}
-	if last := len(f.path) - 1; last >= 0 && !f.skipsUnfitKeys && f.path[last].similar != nil && !t.reads(value) {
-		f.noteAt("has a value%s that does not fit the field %s, which has the same words; remove that field if you do not need it", f.path[last].similar.Name)
-	}
-	return nil
+	return nil, err
 }
 
 // reads reports whether a function reads a text, number or bool into the type without a conversion.
@@ -317,28 +335,35 @@ func (f *fitter) lookAhead(place string) (s style) {
 		return s
 	}
 	f.searched[place] = true
-	learnOrders(&s, f.record.JSON, f.path)
-	for n, size := 0, 0; s.dates == 0 && size < maxLookahead; n++ {
-		if n == len(f.held) && !f.hold() {
-			break
-		}
-		size += len(f.held[n].JSON)
-		learnOrders(&s, f.held[n].JSON, f.path)
-	}
+	f.search(func(value []byte) bool {
+		s.learnOrder(CellOf(value).Text)
+		return s.dates != 0
+	})
 	return s
 }
 
-// learnOrders lets a style learn from the texts at a path, in all elements of the lists and maps on the way.
-func learnOrders(s *style, value []byte, path []step) {
+// search reports whether found accepts a value at the current place, in the current record or in the next ones.
+func (f *fitter) search(found func(value []byte) bool) bool {
+	isFound := searchAt(f.record.JSON, f.path, found)
+	for n, size := 0, 0; !isFound && size < maxLookahead && (n < len(f.held) || f.hold()); n++ {
+		size += len(f.held[n].JSON)
+		isFound = searchAt(f.held[n].JSON, f.path, found)
+	}
+	return isFound
+}
+
+// searchAt calls found with the values at a path, in all elements of the lists and maps on the way. It reports
+// whether any call has returned true.
+func searchAt(value []byte, path []step, found func(value []byte) bool) (isFound bool) {
 	if len(path) == 0 {
-		s.learnOrder(CellOf(value).Text)
-		return
+		return found(value)
 	}
 	for key, member := range members(value) {
 		if !path[0].isField || bytes.Equal(key, path[0].key) {
-			learnOrders(s, member, path[1:])
+			isFound = searchAt(member, path[1:], found) || isFound
 		}
 	}
+	return isFound
 }
 
 // place describes the current part of the record, as in [3].price. Unless exact is set, it is the same for all

@@ -36,7 +36,8 @@ type Inference struct {
 	Missing []string
 	// Dates is as in ReaderOptions. With an order, texts of JSON such as 2/4/2012 are times too.
 	Dates DateOrder
-	// Earlier is nil, or the type that an earlier Inference has found for the same variable. Its columns keep their fields.
+	// Earlier is nil, or the type that an earlier Inference has found for the same variable. Its columns keep their
+	// fields, and their types if the values fit.
 	Earlier types.Type
 	// Qualify returns the name under which the source can use a package, such as "time".
 	Qualify func(path string) string
@@ -44,6 +45,7 @@ type Inference struct {
 	Notes []string
 
 	emptied []string // the quoted names of the columns in which a stored null becomes an empty text
+	texts   []string // those of the columns that are text only because they are in Earlier
 	kept    []string // describes the fields whose names follow from Earlier, and not from the order of the columns
 }
 
@@ -53,6 +55,9 @@ func (in *Inference) Infer(value json.RawMessage) (source string, isRow bool) {
 	source, isRow = in.rootType(trimBlank(value))
 	if len(in.emptied) > 0 {
 		in.Notes = append(in.Notes, inColumns(in.emptied)+"null becomes an empty text; declare a *string to keep it")
+	}
+	if len(in.texts) > 0 {
+		in.Notes = append(in.Notes, inColumns(in.texts)+"the values stay text, as in the last load; declare the variable to get another type")
 	}
 	if len(in.kept) > 0 {
 		in.Notes = append(in.Notes, "as in the last load, "+listFirst(in.kept)+"; a new namespace would number the fields in the order of the columns, so declare the type yourself")
@@ -65,7 +70,7 @@ func (in *Inference) rootType(value []byte) (source string, isRow bool) {
 	if value[0] != '[' {
 		return in.typeOf([][]byte{value}, place{earlier: in.Earlier}), false
 	}
-	at := place{depth: 1, earlier: in.Earlier}
+	at := place{depth: 1, earlier: elementOf(in.Earlier)}
 	if in.Table != nil {
 		in.Notes = in.Table.decide()
 		at.row, at.cell, at.stated = true, true, in.Table.stated(valueColumn)
@@ -81,7 +86,7 @@ func (in *Inference) rootType(value []byte) (source string, isRow bool) {
 type place struct {
 	key     string     // the column or key
 	stated  *Schema    // the type that the file gives to the values; nil: none
-	earlier types.Type // the part of Inference.Earlier for the values or their list; nil: none
+	earlier types.Type // the part of Inference.Earlier for the values; nil: none
 	depth   int
 	absent  bool // some objects lack the key
 	row     bool // the values are the rows of a table
@@ -103,33 +108,47 @@ func (in *Inference) typeOf(values [][]byte, at place) string {
 		return string(v) == "null" || at.cell && v[0] == '"' && strings.TrimSpace(keyText(v)) == ""
 	})
 	allBegin := func(c byte) bool { return !slices.ContainsFunc(present, func(v []byte) bool { return v[0] != c }) }
+	earlier, wasPointer := withoutPointer(at.earlier)
 	source := in.statedType(present, at)
 	switch {
 	case source != "":
+	case len(present) == 0 && earlier != nil:
+		source = types.TypeString(earlier, func(p *types.Package) string { return in.Qualify(p.Path()) })
 	case len(present) == 0 && at.cell && len(values) > 0:
 		return "string"
 	case len(present) == 0 || at.depth > maxInferredDepth:
 		return "any"
 	case allBegin('['):
-		return "[]" + in.typeOf(elementsOf(present), place{key: at.key, stated: at.stated.member(""), earlier: at.earlier, depth: at.depth + 1})
+		return "[]" + in.typeOf(elementsOf(present), place{key: at.key, stated: at.stated.member(""), earlier: elementOf(earlier), depth: at.depth + 1})
 	case allBegin('{'):
 		source = in.objectType(present, at)
 	case slices.ContainsFunc(present, func(v []byte) bool { return v[0] == '[' || v[0] == '{' }):
 		return "any"
 	case at.cell:
-		source = cmp.Or(in.exactType(in.Table.classes(at.key)), "string")
+		source = in.columnType(at.key, earlier)
 	default:
 		present = in.withoutMissing(present)
-		source = in.scalarType(present)
+		source = in.scalarType(present, earlier)
 	}
 	isTextColumn := at.cell && source == "string"
-	holdsMissing := source == "any" || source == "[]byte" || strings.HasPrefix(source, "map[") || isTextColumn
+	holdsMissing := source == "any" || strings.HasPrefix(source, "[]") || strings.HasPrefix(source, "map[") || isTextColumn
 	hasGaps := at.cell && in.Table.hasGaps(at.key)
-	lacksValues := at.absent || hasGaps || len(present) < len(values)
+	lacksValues := wasPointer || at.absent || hasGaps || len(present) < len(values)
 	if lacksValues && !holdsMissing {
 		return "*" + source
 	}
 	return source
+}
+
+// columnType returns the type for the scalar cells of a column. A column of texts stays one, because the next
+// codes need not begin with a zero, unless a flag now tells how to read its cells.
+func (in *Inference) columnType(column string, earlier types.Type) string {
+	source := cmp.Or(in.exactType(in.Table.classes(column), earlier), "string")
+	if source == "string" || !isBasic(earlier, types.String) || in.Table.usesFlag(column) {
+		return source
+	}
+	in.texts = append(in.texts, strconv.Quote(cmp.Or(column, valueColumn)))
+	return "string"
 }
 
 // withoutMissing removes the scalars of JSON that mean "no value", if the others are numbers, bools or times. A string keeps such values.
@@ -162,7 +181,7 @@ func (in *Inference) statedType(values [][]byte, at place) string {
 	case k == Float && all(func(v []byte) bool { return isJSONNumber(v) || isNotFiniteJSON(v) }):
 		return "float64"
 	case k == Time && all(isJSONTime):
-		return in.exactType(timeClass)
+		return in.exactType(timeClass, nil)
 	case k == Bytes && at.stated.Unmarked && all(isBase64Text):
 		return "string"
 	case k == Bytes && all(isJSONText):
@@ -210,7 +229,7 @@ func (in *Inference) objectType(objects [][]byte, at place) string {
 	all := elementsOf(objects)
 	alike := at.depth == 0 && !slices.ContainsFunc(all, func(v []byte) bool { return !isJSONNumber(v) })
 	if len(keys) == 0 || len(keys) > maxInferredFields || slices.ContainsFunc(keys, isData) || alike {
-		inner := place{key: at.key, earlier: at.earlier, depth: at.depth + 1, cell: at.row}
+		inner := place{key: at.key, earlier: elementOf(at.earlier), depth: at.depth + 1, cell: at.row}
 		if at.stated.is(Map) {
 			inner.stated = at.stated.Elem
 		}
@@ -336,10 +355,13 @@ func (c scalarClass) fitsNumber() bool {
 	return c&^(wholeClass|longClass) == 0 || c&^(wholeClass|fractionClass) == 0
 }
 
-// exactType returns the type for a set of classes, or "" if no plain type keeps all their values.
-func (in *Inference) exactType(classes scalarClass) string {
+// exactType returns the type for a set of classes, or "" if no plain type keeps all their values. Whole
+// numbers stay floats if they have been, because a division of integers has another result.
+func (in *Inference) exactType(classes scalarClass, earlier types.Type) string {
 	switch {
 	case classes == 0:
+	case classes == wholeClass && isBasic(earlier, types.Float64):
+		return "float64"
 	case classes&^(wholeClass|longClass) == 0:
 		return "int"
 	case classes.fitsNumber():
@@ -353,12 +375,14 @@ func (in *Inference) exactType(classes scalarClass) string {
 }
 
 // scalarType returns the type of scalars of JSON, in which a number in a string remains a string.
-func (in *Inference) scalarType(values [][]byte) string {
+func (in *Inference) scalarType(values [][]byte, earlier types.Type) string {
 	var classes scalarClass
 	for _, value := range values {
 		classes |= in.classOf(value)
 	}
-	switch exact := in.exactType(classes); {
+	switch exact := in.exactType(classes, earlier); {
+	case classes == timeClass && in.Dates == 0 && isBasic(earlier, types.String):
+		return "string"
 	case exact != "":
 		return exact
 	case classes&^numberClasses == 0:

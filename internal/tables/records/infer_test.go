@@ -164,12 +164,57 @@ func (timeImporter) Import(string) (*types.Package, error) {
 // load reads a table twice, as a notebook does.
 func load(t *testing.T, file string, o ReaderOptions) (source string, list []json.RawMessage, notes string) {
 	t.Helper()
+	return reload(t, nil, file, o)
+}
+
+// reload is load for a variable that has an inferred type.
+func reload(t *testing.T, earlier types.Type, file string, o ReaderOptions) (source string, list []json.RawMessage, notes string) {
+	t.Helper()
 	o.Survey = new(Survey)
-	untyped, _ := json.Marshal(readInferred(t, file, o))
-	in := Inference{Table: o.Survey, Qualify: path.Base}
+	untyped, _ := json.Marshal(append([]json.RawMessage{}, readInferred(t, file, o)...))
+	in := Inference{Table: o.Survey, Earlier: earlier, Qualify: path.Base}
 	source, _ = in.Infer(untyped)
 	o.Type = compileInferred(t, strings.TrimPrefix(source, "[]"))
 	return source, readInferred(t, file, o), strings.Join(in.Notes, "\n")
+}
+
+func TestReloadKeepsTypesThatFit(t *testing.T) {
+	for _, c := range []struct {
+		earlier, cells, want string
+		missing              []string
+	}{
+		{earlier: "float64", cells: "5 3", want: "float64"},
+		{earlier: "*float64", cells: "5 3", want: "*float64"},
+		{earlier: "float64", cells: "5 ", want: "*float64"},
+		{earlier: "int", cells: " ", want: "*int"},
+		{earlier: "time.Time", cells: " ", want: "*time.Time"},
+		{earlier: "string", cells: "10115 80331", want: "string"},
+		{earlier: "string", cells: "2024-01-31 ", want: "string"},
+		{earlier: "int", cells: "5 2.5", want: "float64"},
+		{earlier: "int", cells: "5 007", want: "string"},
+		{earlier: "float64", cells: "5 9007199254740993", want: "int"},
+		{earlier: "string", cells: "5 NA", missing: []string{"NA"}, want: "*int"},
+		{earlier: "string", cells: "5 6", missing: []string{"NA"}, want: "string"},
+	} {
+		earlier := types.NewSlice(checkInferred(t, "struct{ N int; V "+c.earlier+" }"))
+		source, _, _ := reload(t, earlier, "N,V\n1,"+strings.ReplaceAll(c.cells, " ", "\n1,")+"\n", ReaderOptions{Missing: c.missing})
+		if !strings.Contains(source, "\nV "+c.want+"\n") {
+			t.Errorf("%s and then %q: %s, want %s", c.earlier, c.cells, source, c.want)
+		}
+	}
+	for _, c := range []struct{ earlier, data string }{
+		{"[]float64", "[1, 2]"},
+		{"[]float64", "[]"},
+		{"float64", "3"},
+		{"map[string]float64", `{"a": 1}`},
+		{"[][]*float64", "[[1], null]"},
+		{"[]string", `["2024-01-31T18:00:00Z"]`},
+	} {
+		in := Inference{Earlier: checkInferred(t, c.earlier).Underlying(), Qualify: path.Base}
+		if got, _ := in.Infer([]byte(c.data)); got != c.earlier {
+			t.Errorf("%s and then %s: %s", c.earlier, c.data, got)
+		}
+	}
 }
 
 func TestWholeColumnsDecide(t *testing.T) {
@@ -184,24 +229,26 @@ func TestWholeColumnsDecide(t *testing.T) {
 		{"A,B\n\"2,3\",0.82\n", '.', `{"A":"2,3","B":0.82}`, `column "A"`},
 		{"A,B\n\"2,3\",3.459\n", ',', `{"A":2.3,"B":3459}`, ""},
 		{"A,B\n\"2,05\",0.82\n", 0, `{"A":2.05,"B":0.82}`, ""},
-		{"A,B\n\"2,05\",\"2,3\"\n", 0, `{"A":2.05,"B":2.3}`, `column "B", farm reads "2,3" as a fraction`},
+		{"A,B\n\"2,05\",\"2,3\"\n", 0, `{"A":2.05,"B":2.3}`, ""},
+		{"A,B\n\"2,05\",3.459\n", 0, `{"A":2.05,"B":"3.459"}`, `column "B", "3.459" can be a fraction or have thousands`},
 		{"A;B\n2,3;0.82\n", 0, `{"A":"2,3","B":0.82}`, "can be a list"},
-		{"A;B\n2,05;3.459\n", 0, `{"A":2.05,"B":3459}`, `column "B", farm reads "3.459" as a whole number`},
-		{"A;B\n2,3;x\n", 0, `{"A":2.3,"B":"x"}`, `column "A", farm reads "2,3" as a fraction`},
+		{"A;B\n2,05;3.459\n", 0, `{"A":2.05,"B":3459}`, ""},
+		{"A;B\n2,3;x\n", 0, `{"A":2.3,"B":"x"}`, ""},
 		{"A;B\n1.234;x\n", 0, `{"A":"1.234","B":"x"}`, "--decimal"},
-		{"A,B\n\"1,234,567\",x\n", 0, `{"A":1234567,"B":"x"}`, `column "A"`},
+		{"A,B\n\"1,234,567\",\"101,102,103\"\n", 0, `{"A":1234567,"B":"101,102,103"}`, `column "B"`},
+		{"A;B\n101,102;2,05\n", 0, `{"A":101.102,"B":2.05}`, ""},
 		{"A,B\n\"1,234.5\",x\n", 0, `{"A":1234.5,"B":"x"}`, ""},
 		{"A;B\n1.5;x\n1,5;y\n", 0, `{"A":"1.5","B":"x"}`, "do not fit one decimal sign"},
 		{"A;B\n" + far("2,05;3.459\n") + "2,05;3.5\n", 0, `{"A":2.05,"B":3.459}`, ""},
-		{"A,B\n" + far("2/4/2012,x\n") + "13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "--dates day-first reads"},
+		{"A,B\n" + far("2/4/2012,x\n") + "13/4/2012,x\n", 0, `{"A":"2012-04-02T00:00:00Z","B":"x"}`, ""},
 		{"A,B\n14/4/2012,x\n4/4/2012,x\n", 0, `{"A":"2012-04-14T00:00:00Z","B":"x"}`, ""},
-		{"A,B\n2/4/2012,2/4/2012\n4/13/2012,3/4/2012\n", 0, `{"A":"2/4/2012","B":"2/4/2012"}`, `column "B", the rows do not show`},
-		{"A,B\n1.1,1.5\n1.2,2.25\n1.10,3.50\n", 0, `{"A":1.1,"B":1.5}`, `column "A", "1.10" also occurs with fewer zeros`},
-		{"A;B\n250;x\n2,05;x\n250,0;x\n", 0, `{"A":250,"B":"x"}`, `column "A", "250,0" also occurs`},
+		{"A,B\n2/4/2012,2/4/2012\n4/13/2012,3/4/2012\n", 0, `{"A":"2012-02-04T00:00:00Z","B":"2/4/2012"}`, `column "B", the rows do not show`},
+		{"A,B\n1.1,1.5\n1.2,2.25\n1.10,3.50\n", 0, `{"A":"1.1","B":1.5}`, `column "A", "1.10" can be a code`},
+		{"A;B\n250;x\n2,05;x\n250,0;x\n", 0, `{"A":"250","B":"x"}`, `column "A", "250,0" can be a code`},
 		{"A,B\n1.50,0\n2.25,0.00\n1.50,10\n15,100\n", 0, `{"A":1.50,"B":0}`, ""},
 		{"A,B\n\"1,000\",x\n1.0,x\n", 0, `{"A":1000,"B":"x"}`, ""},
-		{"A,B\n1234,1e3\n7E2,1.5E3\n1,1E+05\n", 0, `{"A":1234,"B":1e3}`, `column "A", farm reads "7E2" as a number with an exponent`},
-		{"A,B\n101 102,101 102\n7,1 234\n", 0, `{"A":101102,"B":101102}`, `column "A", farm reads "101 102" as one number`},
+		{"A,B\n1234,1e3\n7E2,1.5E3\n1,1E+05\n", 0, `{"A":"1234","B":1e3}`, `column "A", "7E2" can be a code`},
+		{"A,B\n101 102,101 102\n7,1 234\n", 0, `{"A":"101 102","B":101102}`, `column "A", "101 102" can be a code`},
 		{"A;B\n101 234,5;100 000\n", 0, `{"A":101234.5,"B":100000}`, ""},
 		{"A,B\n2/4/2012,x\n4/13/2012,x\n13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "the rows do not show"},
 	} {
@@ -241,8 +288,8 @@ func TestInferredTypeCanBeRead(t *testing.T) {
 	}
 }
 
-// A column gets a remark exactly if two of its texts become one number.
-func TestMergedSpellingsAreNamed(t *testing.T) {
+// Two different texts of a column never become one number.
+func TestCodesStayDifferent(t *testing.T) {
 	for seed := range seeds.Range(100, 1000) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		file, texts := "name,code\n", map[string]bool{}
@@ -260,7 +307,7 @@ func TestMergedSpellingsAreNamed(t *testing.T) {
 			}
 			values[row.Code] = true
 		}
-		if merges := len(values) < len(texts); merges != strings.Contains(notes, `column "code"`) {
+		if len(values) != len(texts) {
 			t.Fatalf("seed %d: %q has the values %v and the notes %q", seed, file, values, notes)
 		}
 	}
@@ -291,7 +338,10 @@ func TestFieldsKeepTheirColumns(t *testing.T) {
 			for _, i := range rnd.Perm(len(keys))[:1+rnd.IntN(4)] {
 				chosen, parts = append(chosen, keys[i]), append(parts, fmt.Sprintf("%q:1", keys[i]))
 			}
-			in := Inference{Earlier: earlier}
+			var in Inference
+			if earlier != nil {
+				in.Earlier = types.NewSlice(earlier)
+			}
 			source, _ := in.Infer([]byte("[{" + strings.Join(parts, ",") + "}]"))
 			row, remarks := checkInferred(t, source), ""
 			if earlier != nil {

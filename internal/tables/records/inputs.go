@@ -9,16 +9,15 @@ import (
 	"farm/internal/base/text/plainjson"
 )
 
-// Inputs converts and checks the inputs of a job that come from a program or a request. It uses the code with which
-// a Reader converts a JSON file, so both give the same records and the same notes. The exception is a key such as
-// created_at whose value does not fit the field CreatedAt: it fails a record of a file, but here it only gets a note.
-// The same holds if a method of the field's type may refuse the value.
+// Inputs converts and checks the inputs of a job that come from a program or a request. It converts them as a Reader
+// converts a JSON file. But a caller often omits fields on purpose, so what stops a file gets only a note here. A key
+// such as created_at stays unread if its value does not fit the field CreatedAt, or if a method of that type may refuse it.
 type Inputs struct{ fitter *fitter }
 
 // NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an error follows
 // the last one. With strict, a key without a field is a failure.
 func NewInputs(next func() (json.RawMessage, error), t *Type, strict bool) Inputs {
-	o := &ReaderOptions{Type: t, Strict: strict, NamesMisfit: true, MaxRecord: math.MaxInt} // the job limits the size
+	o := &ReaderOptions{Type: t, Strict: strict, Partial: true, MaxRecord: math.MaxInt} // the job limits the size
 	f := newFitter(&inputScanner{read: next}, &Reader{}, o)
 	f.hasPositions, f.skipsUnfitKeys = true, !strict
 	return Inputs{f}

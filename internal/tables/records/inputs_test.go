@@ -38,7 +38,7 @@ func fitInputs(t *testing.T, typ *Type, strict bool, lines ...string) (fitted []
 var someJSON = strings.Fields(`1 -2 -0 127 128 256 3.0 2.5 1e3 9223372036854775807 9223372036854775808 null true "" "4" "x" "yes" "NaN" "1+2i"
 	"2024-01-31" "2/4/2012" "13/4/2012" [] [1,2] [1,"2"] [1,"x"] [["a",1]] {} {"N":1} {"n":"1"} {"N":[]} {"N":1,"other":2}`)
 
-func TestInputsAreReadLikeAFile(t *testing.T) {
+func TestInputsAreReadLikeAnArgument(t *testing.T) {
 	typ := compileInferred(t, "struct{ID uint8; UnitPrice *float64; Pay int `column:\"a, b\"`; Pair [3]int; At time.Time; Q int `json:\",string\"`; "+
 		"Opt bool `json:\",omitempty\"`; By map[string]int; Next *row; secret int}")
 	keys := []string{"id", "unit_price", "UnitPrice", "a, b", "pair", "at", "q", "opt", "by", "secret", "other"}
@@ -54,9 +54,9 @@ func TestInputsAreReadLikeAFile(t *testing.T) {
 				lines[i] = strings.ReplaceAll(lines[i], `"unit_price"`, `"unit_price":"4","other"`)
 			}
 		}
-		want := readAll(strings.NewReader(strings.Join(lines, "\n")), "a.jsonl", ReaderOptions{Type: typ, NamesMisfit: true, Strict: strict})
+		want := readAll(strings.NewReader(strings.Join(lines, "\n")), "a.jsonl", ReaderOptions{Type: typ, Partial: true, Strict: strict})
 		got, in := fitInputs(t, typ, strict, lines...)
-		if !slices.Equal(got, want.records) || len(in.Notes()) != len(want.notes) {
+		if !slices.Equal(got, want.records) || len(in.Notes())-boolInt(in.Failure() != "") != len(want.notes) {
 			t.Fatalf("seed %d: got %q with the notes %q, want %v", seed, got, in.Notes(), want)
 		}
 	}

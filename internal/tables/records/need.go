@@ -11,11 +11,12 @@ type Need struct {
 	arguments func(columns []string) []string // nil unless the work is a command
 	keepsAll  bool                            // the records also have the columns without a field
 	strict    bool                            // a member without a field is an error
+	hasUnit   bool                            // the user has named the unit of durations
 }
 
 // need returns what the work needs of a row.
 func (o *ReaderOptions) need() Need {
-	n := Need{typ: o.Type, arguments: o.Arguments, keepsAll: o.KeepAll, strict: o.Strict}
+	n := Need{typ: o.Type, arguments: o.Arguments, keepsAll: o.KeepAll, strict: o.Strict, hasUnit: o.DurationUnit != 0}
 	if o.Type.takesJSON() { // it takes a row as an object
 		return n.of(&Type{Kind: Any})
 	}
@@ -139,3 +140,6 @@ func (n Need) TakesNumber() bool { return n.kind() == Integer || n.kind() == Flo
 func (n Need) TakesDuration() bool {
 	return n.typ != nil && n.typ.isDuration()
 }
+
+// LacksUnit reports whether the work takes a time.Duration, and the user has named no unit for plain numbers.
+func (n Need) LacksUnit() bool { return n.TakesDuration() && !n.hasUnit }

@@ -1,14 +1,14 @@
 package records
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // appendJSON adds a valid JSON value to b, converted for a type. The value is a list or object in a cell, a
 // part of one, or a value that farm wrote. Each of its texts and numbers follows the rules of a cell in
-// quotation marks. A list or object in the wrong place stays as it is, and fails as an input.
+// quotation marks.
 func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	t = t.complete()
 	switch first := value[0]; {
@@ -17,11 +17,18 @@ func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	case first == '{' && t.Kind == Struct:
 		return c.appendStruct(b, value, t)
 	case first == '{' && t.Kind == Map, first == '[' && (t.Kind == List || t.Kind == Bytes):
-		c.noteResized(value, t)
+		if t.array {
+			if err := t.checkLength(len(elementsOf([][]byte{value}))); err != nil {
+				return nil, err
+			}
+		}
 		return c.appendMembers(b, value, t.Elem)
 	case (first == '{' || first == '[') && t.Kind == Any:
 		return c.appendMembers(b, value, t)
 	case (first == '{' || first == '[') && (t.takesJSON() || !t.Kind.scalar()):
+		if !t.takesJSON() && !t.takesMembers(first == '{', 0) {
+			return nil, fmt.Errorf("%s does not fit %s", quote(value), t.Name)
+		}
 		return append(b, value...), nil
 	}
 	return c.appendJSONCell(b, value, t)
@@ -35,7 +42,7 @@ func (c *converter) appendJSONCell(b, value []byte, t *Type) ([]byte, error) {
 	case cell.Kind == NullCell && (t.mayBeNull() || t.takesJSON()):
 		return append(b, "null"...), nil
 	case cell.Kind == NullCell && t.Kind != String:
-		return nil, fmt.Errorf("the value is null, but %s needs one: use *%s, which is nil for missing values", t.Name, t.Name)
+		return nil, &noValueError{"the value is null", t}
 	case lacks && cell.Text != "":
 	case t.takesJSON(), cell.Kind == TextCell && (t.Kind == Bytes || t.Kind == String && !t.Quoted): // bytes are base64 already
 		return append(b, value...), nil
@@ -79,7 +86,11 @@ func (c *converter) appendStruct(b, object []byte, t *Type) (_ []byte, err error
 		names, values = append(names, keyText(key)), append(values, value)
 	}
 	fields := t.assign(names)
-	c.noteUnfilled(t, names, fields)
+	for i := range t.Fields {
+		if f := &t.Fields[i]; f.needsKey() && !slices.Contains(fields, f) {
+			return nil, fmt.Errorf("%s; %s", t.describeLack("key", []string{cmp.Or(f.Tag, f.Name)}, names), zeroAdvice(f.Name))
+		}
+	}
 	b = append(b, '{')
 	start := len(b)
 	for i, f := range fields {
@@ -96,21 +107,4 @@ func (c *converter) appendStruct(b, object []byte, t *Type) (_ []byte, err error
 		}
 	}
 	return append(b, '}'), nil
-}
-
-// noteUnfilled reports a field of a nested struct that needs a value and has no key.
-func (c *converter) noteUnfilled(t *Type, names []string, filled []*Field) {
-	for i := range t.Fields {
-		if f := &t.Fields[i]; !f.Type.mayBeNull() && !slices.Contains(filled, f) {
-			c.note("an object in a cell has no key for the field %s of %s, which stays zero; the keys are %s", f.Name, t.Name, quote(strings.Join(names, ", ")))
-			return
-		}
-	}
-}
-
-// noteResized reports a list that has another length than the array which takes it.
-func (c *converter) noteResized(list []byte, t *Type) {
-	if t.array && t.resizes(len(elementsOf([][]byte{list}))) {
-		c.note("a list in a cell has another length than %s, which "+resizeRemark, t.Name)
-	}
 }

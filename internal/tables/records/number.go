@@ -15,8 +15,6 @@ type notation struct {
 	shown   decimalSigns // the signs that any column has shown
 	usual   usualPoint
 	assumed bool // a number was read with a decimal point only because that is usual
-	// report, if set, is called with the first such number.
-	report func(number string)
 }
 
 // usualPoint says for which floats the layout of a file decides that the point in 1.234 is the
@@ -117,12 +115,22 @@ func grouped(s string, sign byte) bool {
 	return true
 }
 
-// sign returns the decimal sign of the current column. Other columns decide only if it has shown none, and if they agree.
-func (d *notation) sign() byte { return cmp.Or(d.flag, d.decimal, d.shown.only()) }
+// sign returns the decimal sign for the ambiguous numbers of the current column, or 0. Other columns decide only
+// if neither the user nor the column has, and if they agree.
+func (d *notation) sign() byte { return cmp.Or(d.flag, d.decimal, d.lent(d.shown)) }
+
+// lent returns the decimal sign that a column gets from others which have shown some signs, or 0. In a
+// comma-separated file, a decimal comma can be the habit of one column: 3.459 beside "40,5" has two meanings.
+func (d *notation) lent(shown decimalSigns) byte {
+	if d.usual == allFloats && shown == commaSign {
+		return 0
+	}
+	return shown.only()
+}
 
 // learn determines the decimal sign of the current column from a number, if only one sign is possible.
 func (d *notation) learn(s string) {
-	if d.flag != 0 || d.decimal != 0 {
+	if d.decimal != 0 {
 		return
 	}
 	n, ok := parseNumber(strings.TrimSpace(s))
@@ -130,7 +138,10 @@ func (d *notation) learn(s string) {
 		return
 	}
 	d.decimal = n.provedSign()
-	if d.assumed { // a number that needs the other sign is an error
+	switch {
+	case d.flag != 0 && d.usual != allFloats: // only a comma-separated file can have a column with its own sign
+		d.decimal = d.flag
+	case d.assumed: // a number that needs the other sign is an error
 		d.decimal = '.'
 	}
 	d.shown |= signsOf(d.decimal)
@@ -150,13 +161,13 @@ func (d *notation) json(s string, t *Type) (string, error) {
 		return "", fmt.Errorf("%s is not a number, which %s needs", quote(s), t.Name)
 	}
 	d.learn(s)
-	if n.ambiguous || d.flag != 0 { // the rest of the column must agree
+	if n.ambiguous && d.decimal == 0 { // the rest of the column must agree
 		d.decimal = d.sign()
 	}
-	if n.ambiguous && d.decimal == 0 && d.assumesPoint(&n, t) {
-		if !d.assumed && d.report != nil {
-			d.report(s)
-		}
+	if n.ambiguous && d.flag != 0 && d.flag != d.decimal {
+		return "", fmt.Errorf("%s is in a column with the decimal sign %q, but --decimal names the other sign", quote(s), string(d.decimal))
+	}
+	if n.ambiguous && d.decimal == 0 && d.shown != commaSign && d.assumesPoint(&n, t) {
 		d.assumed = true
 		return n.text(), nil
 	}

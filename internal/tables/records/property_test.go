@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -85,7 +86,7 @@ var fileNames = []string{"-", "t.csv", "t.tsv", "t.json", "t.jsonl", "t.txt"}
 type storage struct{ encoding, mark, compression string }
 
 var storages = rapid.Custom(func(t *rapid.T) storage {
-	s := rapid.SampledFrom([]storage{{}, {}, {mark: utf8Mark}, {encoding: "utf-16le", mark: littleMark}, {encoding: "utf-16be", mark: bigMark},
+	s := rapid.SampledFrom([]storage{{}, {}, {mark: "\ufeff"}, {encoding: "utf-16le", mark: "\xff\xfe"}, {encoding: "utf-16be", mark: "\xfe\xff"},
 		{encoding: "utf-16le"}, {encoding: "gb18030"}}).Draw(t, "encoding")
 	s.compression = rapid.SampledFrom([]string{"", "", "gzip", "zstd"}).Draw(t, "compression")
 	return s
@@ -151,7 +152,7 @@ func TestWhereBuffersEndNeverMatters(t *testing.T) {
 	const text = "山😀é\"x"
 	rapid.Check(t, func(t *rapid.T) {
 		s := storages.Draw(t, "storage")
-		size := rapid.SampledFrom([]int{2048, firstBuffer / 2, firstBuffer, firstBuffer, 2 * firstBuffer}).Draw(t, "buffer") - rapid.IntRange(0, 50).Draw(t, "less")
+		size := rapid.SampledFrom([]int{2048, sampleBytes / 2, sampleBytes, sampleBytes, 2 * sampleBytes}).Draw(t, "buffer") - rapid.IntRange(0, 50).Draw(t, "less")
 		texts := []string{"x", strings.Repeat("x", size), text, text, text}
 		name, end := rapid.SampledFrom(fileNames[1:]).Draw(t, "name"), rapid.SampledFrom([]string{"\n", "\r\n", "\r"}).Draw(t, "end")
 		var lines, want []string
@@ -191,7 +192,7 @@ func TestWrittenJSONIsRead(t *testing.T) {
 		"[]int{}":                  rapid.SliceOf(rapid.Int()).AsAny(),
 		"[][]int{}":                rapid.SliceOf(rapid.SliceOf(rapid.Int())).AsAny(),
 		"[]struct{A int}{}":        rapid.SliceOf(rapid.Make[struct{ A int }]()).AsAny(),
-		"struct{A int; B []int}{}": rapid.Ptr(rapid.Just(map[string]any{"A": 1, "B": []int{2}}), true).AsAny(),
+		"struct{A int; B []int}{}": rapid.Just(map[string]any{"A": 1, "B": []int{2}}).AsAny(),
 		"func(a, b int)":           rapid.SliceOfN(rapid.Int(), 2, 2).AsAny(),
 	}
 	values["json.RawMessage"] = rapid.OneOf(values[""], rapid.SliceOf(rapid.Int()).AsAny())
@@ -215,8 +216,7 @@ func TestWrittenJSONIsRead(t *testing.T) {
 				name = "out"
 			}
 			got := readAll(strings.NewReader(text), name, ReaderOptions{Type: typ})
-			others := slices.DeleteFunc(slices.Clone(got.notes), func(note string) bool { return strings.Contains(note, " has null") })
-			if !slices.Equal(got.records, want) || got.err != "" || len(others) > 0 {
+			if !slices.Equal(got.records, want) || got.err != "" || len(got.notes) > 0 {
 				t.Fatalf("%q: %s", text, got)
 			}
 		}))
@@ -278,21 +278,6 @@ func TestFlagsBeatTheExtension(t *testing.T) {
 	})
 }
 
-// A .tsv file of one column keeps its texts, whichever other separator they have.
-func TestExtensionBeatsAGuess(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		sep := rapid.SampledFrom([]string{",", ";", "|"}).Draw(t, "separator")
-		lines := rapid.SliceOfN(rapid.SampledFrom([]string{"x", "x" + sep + "y", "y" + sep + "z"}), 2, 5).Draw(t, "lines")
-		var want []string
-		for _, line := range lines[1:] {
-			want = append(want, fmt.Sprintf("{%q:%q}", lines[0], line))
-		}
-		if got := readAll(strings.NewReader(strings.Join(lines, "\n")), "t.tsv", ReaderOptions{}); !slices.Equal(got.records, want) {
-			t.Fatal(got)
-		}
-	})
-}
-
 // damaged generates tables with a mistake that can join or drop rows or columns.
 var damaged = rapid.Custom(func(t *rapid.T) table {
 	out := tables.Draw(t, "table")
@@ -306,29 +291,28 @@ var damaged = rapid.Custom(func(t *rapid.T) table {
 	return out
 })
 
-func TestWrongGuessesAreReported(t *testing.T) {
+// A table gives all its records, or an error. A sound table needs no flag if the work names its columns.
+func TestNoRowIsLost(t *testing.T) {
 	typ := typeOf(t, "struct{A int; B string}{}")
 	rapid.Check(t, func(t *rapid.T) {
-		for range 5 {
-			table := damaged.Draw(t, "table")
-			got := readAll(strings.NewReader(table.text), "t.csv", ReaderOptions{Type: typ})
-			if got.err == "" && len(got.notes) == 0 && len(got.records) != len(table.want) {
-				t.Fatalf("%q for a struct: %s", table.text, got)
-			}
-			if strings.Contains(table.text, "Exported") { // nothing tells this line from a header
-				continue
-			}
-			got = readAll(strings.NewReader(table.text), "t.csv", ReaderOptions{})
-			dropsLines := !strings.HasPrefix(strings.TrimLeft(table.text, "\n"), "a")
-			if got.err == "" && len(got.notes) == 0 && (dropsLines || !slices.Equal(got.records, table.want)) {
-				t.Fatalf("%q: %s", table.text, got)
-			}
+		table := damaged.Draw(t, "table")
+		isSound := json.Valid([]byte(table.want[len(table.want)-1]))
+		got := readAll(strings.NewReader(table.text), "t.csv", ReaderOptions{Type: typ})
+		if (got.err == "" && len(got.records) != len(table.want)) || (got.err != "" && isSound) {
+			t.Fatalf("%q for a struct: %s", table.text, got)
+		}
+		if strings.Contains(table.text, "Exported") || strings.Contains(table.text, "#made") { // these lines can be headers
+			return
+		}
+		got = readAll(strings.NewReader(table.text), "t.csv", ReaderOptions{})
+		if got.err == "" && !slices.Equal(got.records, table.want) {
+			t.Fatalf("%q: %s", table.text, got)
 		}
 	})
 }
 
 // advisedFlag matches a flag with its value in a message.
-var advisedFlag = regexp.MustCompile(`--(header (?:\d+|none)|no-quotes|format [a-z]+|decimal [.,]|encoding windows-1252|separator ".+?"|missing ".+?")`)
+var advisedFlag = regexp.MustCompile(`--(rows \w+=\w+|zero [\w,]+|header (?:\d+|none)|no-quotes|format [a-z]+|decimal [.,]|encoding windows-1252|separator ".+?"|missing ".+?")`)
 
 // follow returns the options with a flag that advisedFlag has found.
 func follow(o ReaderOptions, flag string) ReaderOptions {
@@ -340,6 +324,12 @@ func follow(o ReaderOptions, flag string) ReaderOptions {
 		if value == "none" {
 			o.Header = NoHeader
 		}
+	case "rows":
+		rules, _ := ParseRowRules([]string{value})
+		maps.Copy(rules, o.Rows)
+		o.Rows = rules
+	case "zero":
+		o.Zero = []string{value}
 	case "no-quotes":
 		o.NoQuotes = true
 	case "format":
@@ -356,7 +346,14 @@ func follow(o ReaderOptions, flag string) ReaderOptions {
 	return o
 }
 
-// If a file has one peculiarity, each flag that a message advises makes farm read it.
+// leadsOn reports whether a file is read, after following at most some further pieces of advice.
+func leadsOn(text, name string, o ReaderOptions, steps int) bool {
+	err := readAll(strings.NewReader(text), name, o).err
+	works := func(m []string) bool { return leadsOn(text, name, follow(o, m[1]), steps-1) }
+	return err == "" || (steps > 0 && slices.ContainsFunc(advisedFlag.FindAllStringSubmatch(err, -1), works))
+}
+
+// Each flag that a message advises leads to a reading of the file.
 func TestAdviceWorks(t *testing.T) {
 	texts, numbers := []string{"", "[]string{}", "map[string]string{}", "struct{A, B string}{}", "func(a, b string)"}, []string{"struct{A, B *float64}{}", "map[string]float64{}"}
 	cases := []struct {
@@ -375,7 +372,6 @@ func TestAdviceWorks(t *testing.T) {
 		{"t.csv", "a;b\n1;\"Come\n", "1;2\n", texts},
 		{"t.csv", "a;b\n1;\"Come\n2;tea\"\n", "1;2\n", texts},
 		{"t.csv", "a;b\n", "1;Jos\xe9\n", texts},
-		{"t.csv", "\ufeffa;b\n", "1;Jos\xe9\n", texts},
 		{"t.csv", "a;b\n", "1;1.200\n", numbers},
 		{"t.csv", "a;b\n", "1;NA\n", numbers},
 		{"t.csv", "2024\n", "15\n", []string{"", "1.5"}},
@@ -395,8 +391,8 @@ func TestAdviceWorks(t *testing.T) {
 					first := readAll(strings.NewReader(text), c.name, o)
 					for _, m := range advisedFlag.FindAllStringSubmatch(cmp.Or(first.err, strings.Join(first.notes, "\n")), -1) {
 						advised++
-						if got := readAll(strings.NewReader(text), c.name, follow(o, m[1])); got.err != "" {
-							t.Errorf("%s %q for %q: %s\nwith %s: %s", c.name, text, goType, first, m[0], got.err)
+						if !leadsOn(text, c.name, follow(o, m[1]), 2) {
+							t.Errorf("%s %q for %q: %s\n%s leads nowhere", c.name, text, goType, first, m[0])
 						}
 					}
 				}

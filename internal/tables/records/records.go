@@ -3,18 +3,20 @@
 // JSON value for each record and holds only one record in memory. A TableWriter writes JSON
 // values as CSV. Inputs converts records that come from no file in the way in which a Reader converts JSON.
 //
-// An option beats the extension of a file, and the extension beats a guess. A guess that joins
-// or drops rows or columns leaves a note. If a file is ambiguous, the error contains the file,
-// the line, the value, and the command-line flag that resolves the ambiguity.
+// Package scan parses the text. This package finds the header by the names that the work needs, and converts
+// the cells. It invents no value and lets no guess decide a record: in doubt it returns an error with the
+// file, the line, the cause, and the command-line flag that settles the doubt. A note tells only what is certain.
 package records
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"time"
+
+	"farm/internal/tables/scan"
 )
 
 // Limits of a data file.
@@ -22,11 +24,11 @@ const (
 	// MaxColumns is the largest number of columns of a table, as in spreadsheets.
 	MaxColumns = 16_384
 	// sampleBytes is the size of the sample from which the layout of a table is detected.
-	sampleBytes = 64 << 10
+	sampleBytes = scan.SampleBytes
 )
 
 // ErrLimit is returned for a record that exceeds a limit.
-var ErrLimit = errors.New("limit exceeded")
+var ErrLimit = scan.ErrLimit
 
 // Format is the notation of a file.
 type Format string
@@ -52,41 +54,37 @@ func Formats() []string {
 
 // ReaderOptions describe a file. With the zero value, everything is detected.
 type ReaderOptions struct {
-	Format      Format
-	Encoding    string    // such as "windows-1252"; empty: Unicode
-	Separator   rune      // character between the fields of a table
-	Decimal     rune      // decimal sign of the numbers in tables and text: '.' or ','
-	Dates       DateOrder // order of day and month in dates that end with the year; 0: each column shows its own
-	Header      int       // line of the column names; NoHeader: there is none
-	NoQuotes    bool      // quotation marks in tables are ordinary characters
-	Strict      bool      // a named column without a field in Type is an error
-	KeepAll     bool      // the record for a struct has all columns, with their own names; a note names any that it cannot have
-	Missing     []string  // cells that mean "no value", besides empty ones
-	Type        *Type     // the type of record that the caller needs; nil: any
-	JSONType    *Type     // the type of a record of a JSON file, if it is not Type
-	Command     Command   // nil unless the records become the arguments of a command
-	KeepSpaces  bool      // the texts of a workbook or Parquet file keep the spaces around them
-	SetsPrivate bool      // the records are for a variable, in which the keys of JSON can fill unexported fields
-	GoValues    bool      // the records become Go values even without a Type, so a number in them becomes a float64
-	Arrays      Arrays
-	MaxRecord   int                   // maximum size of a record and of its JSON, in bytes
-	Survey      *Survey               // nil unless the type is inferred from these files
-	Sheet       string                // the sheet of a workbook
-	Sources     map[Format]OpenSource // readers of the formats that are not text
-	Codecs      Codecs                // needed for zstd and for Encoding
-	NamesMisfit bool                  // a note names the first JSON record that the function or variable will refuse
+	Format       Format
+	Encoding     string        // such as "windows-1252"; empty: Unicode
+	Separator    rune          // character between the fields of a table
+	Decimal      rune          // decimal sign of the numbers in tables and text: '.' or ','
+	Dates        DateOrder     // order of day and month in dates that end with the year; 0: each column shows its own
+	DurationUnit time.Duration // what a plain number counts if it becomes a time.Duration; 0: the format decides
+	Header       int           // line of the column names; NoHeader: there is none
+	NoQuotes     bool          // quotation marks in tables are ordinary characters
+	Strict       bool          // a named column without a field in Type is an error
+	KeepAll      bool          // the record for a struct has all columns, with their own names; a note names any that it cannot have
+	Missing      []string      // cells that mean "no value", besides empty ones
+	Type         *Type         // the type of record that the caller needs; nil: any
+	JSONType     *Type         // the type of a record of a JSON file, if it is not Type
+	Command      Command       // nil unless the records become the arguments of a command
+	KeepSpaces   bool          // the texts of a workbook or Parquet file keep the spaces around them
+	SetsPrivate  bool          // the records are for a variable, in which the keys of JSON can fill unexported fields
+	GoValues     bool          // the records become Go values even without a Type, so a number in them becomes a float64
+	Arrays       Arrays
+	MaxRecord    int                   // maximum size of a record and of its JSON, in bytes
+	Survey       *Survey               // nil unless the type is inferred from these files
+	Sheet        string                // the sheet of a workbook
+	Sources      map[Format]OpenSource // readers of the formats that are not text
+	Codecs       scan.Codecs           // needed for JSON, zstd and Encoding
+	Zero         []string              // the fields that are zero where the file has no value for them
+	Rows         RowRules
+	Partial      bool // the JSON is an argument, in which null and missing keys leave zeros
+	FailsUnfit   bool // a record that does not fit Type becomes an input that the function refuses, instead of an error
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the command needs.
 	Arguments func(columns []string) []string
 }
-
-// Codecs reads the compression and the encodings whose libraries this package does not link. Package codecs implements it.
-type Codecs interface {
-	Unzstd(io.Reader) (io.Reader, error)
-	Decode(r io.Reader, encoding string) (text io.Reader, canonical string, err error)
-}
-
-var errNoCodecs = errors.New("needs ReaderOptions.Codecs")
 
 // Command is a command line with placeholders.
 type Command interface {
@@ -154,9 +152,11 @@ type Reader struct {
 	about string
 	notes []string
 	rules []string // see Rules
-	// choice is the sentence of ChoosingSource.Choice. Errors before the first record end with it, because
-	// farm may be reading the wrong table of the file. It is empty after that record.
-	choice string
+
+	rowRules   RowRules
+	skipped    int // number of the rows that these rules have left out
+	failsUnfit bool
+	hasFailed  bool // a record has become a failed input
 
 	survey  *fileSurvey
 	dates   DateOrder // as in ReaderOptions
@@ -173,29 +173,20 @@ type scanner interface {
 	next() (Record, error)
 }
 
-// lineError is the error of one line.
-type lineError struct {
-	line int
-	err  error
-}
-
-func (e *lineError) Error() string { return fmt.Sprintf("line %d %v", e.line, e.err) }
-func (e *lineError) Unwrap() error { return e.err }
-
 // at returns an error about a line. The message continues a sentence that begins with the line.
-func at(line int, format string, args ...any) error {
-	return &lineError{line, fmt.Errorf(format, args...)}
-}
+func at(line int, format string, args ...any) error { return scan.Errorf(line, format, args...) }
 
 // NewReader detects the format of in and returns a reader of its records. name is the path
 // of the file. It appears in messages, and its extension can determine the format.
 func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
-	r := &Reader{name: name, survey: o.Survey.file(name), dates: o.Dates}
+	r := &Reader{name: name, survey: o.Survey.file(name), dates: o.Dates, rowRules: o.Rows}
+	o.Type, o.JSONType = o.Type.withZeros(o.Zero), o.JSONType.withZeros(o.Zero)
 	if o.Type == nil {
 		o.Type = &Type{Kind: Any}
 	} else if o.Command == nil {
 		o.GoValues = true
 	}
+	r.failsUnfit = o.FailsUnfit && o.Command == nil && o.Type.Kind != Any && !o.Type.takesJSON()
 	var err error
 	if r.parse, err = r.open(in, &o); err != nil {
 		return nil, r.wrap(errors.Join(err, r.Close()))
@@ -206,7 +197,7 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 // open decompresses a file, and reads it as text or through a Source.
 func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	file := regularFile(in)
-	raw, packed, err := decompress(in, o.Codecs)
+	raw, packed, err := scan.Decompress(in, o.Codecs)
 	if err != nil {
 		return nil, err
 	}
@@ -221,19 +212,18 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	if format != Auto {
 		return r.openSource(raw, file, format, o)
 	}
-	t, encoding, err := r.openText(raw, o)
+	if err := refuseBinary(raw); err != nil {
+		return nil, err
+	}
+	t, err := scan.Decode(raw, o.Encoding, o.Codecs, o.MaxRecord)
 	if err != nil {
 		return nil, err
 	}
-	parse, err := r.openFormat(t, o)
-	if encoding != "" {
-		r.about += ", " + encoding
-	}
-	return parse, err
+	return r.openFormat(t, o)
 }
 
 // openFormat detects the format of a text, and returns its scanner.
-func (r *Reader) openFormat(t *textBuffer, o *ReaderOptions) (scanner, error) {
+func (r *Reader) openFormat(t *scan.Text, o *ReaderOptions) (scanner, error) {
 	format, err := r.detect(t, o)
 	if err != nil {
 		return nil, err
@@ -244,14 +234,10 @@ func (r *Reader) openFormat(t *textBuffer, o *ReaderOptions) (scanner, error) {
 		return r.openTable(t, format, o)
 	case Text:
 		r.about = "lines of text"
-		return newTextReader(t, o, r.survey)
+		return r.openLines(t, o)
 	}
 	r.about = "JSON"
-	values := &jsonReader{t: t, r: r, o: o, isJSON: format == JSON}
-	if cmp.Or(o.JSONType, o.Type).Kind == Any {
-		return values, nil
-	}
-	return newFitter(values, r, o), nil
+	return r.openJSON(t, format, o)
 }
 
 // Next returns the next record, or io.EOF after the last one. Other errors are *FileError.
@@ -260,7 +246,10 @@ func (r *Reader) Next() (Record, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return Record{}, r.wrap(err)
 	}
-	r.choice = ""
+	if err != nil && r.skipped > 0 {
+		r.note("--rows has left out %d of its rows", r.skipped)
+		r.skipped = 0
+	}
 	if err == nil && r.isJSON && r.survey.collects() && rec.JSON[0] != '[' {
 		r.survey.addRecord(rec.JSON, r.dates)
 	}
@@ -293,11 +282,8 @@ func (r *Reader) Close() (err error) {
 
 func (r *Reader) wrap(err error) error {
 	e := &FileError{File: r.name, Err: err}
-	if line, ok := errors.AsType[*lineError](err); ok {
-		e.Line, e.IsRow, e.Err = line.line, r.hasRows, line.err
-	}
-	if r.choice != "" {
-		e.Err = fmt.Errorf("%w; %s", e.Err, r.choice)
+	if line, ok := errors.AsType[*scan.LineError](err); ok {
+		e.Line, e.IsRow, e.Err = line.Line, r.hasRows, line.Err
 	}
 	return e
 }

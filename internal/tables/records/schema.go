@@ -26,8 +26,9 @@ type Schema struct {
 	Fields   []SchemaField
 	Tuple    bool // the Fields of a Struct have no names, and the JSON is an array
 
-	omission *omission // of a field; nil if its tag takes no value from a table
-	omits    bool      // some part has an omission
+	isPointer bool      // an empty text differs from no value
+	omission  *omission // of a field; nil if its tag takes no value from a table
+	omits     bool      // some part has an omission
 }
 
 // is reports whether a schema, which can be nil, has a kind.
@@ -117,7 +118,9 @@ func (m *schemaMaker) schema(t types.Type) *Schema {
 	case *types.Basic:
 		return basicSchema(u)
 	case *types.Pointer:
-		return m.schema(u.Elem())
+		s := m.schema(u.Elem())
+		s.isPointer = true
+		return s
 	case *types.Interface:
 		return &Schema{Kind: Any}
 	case *types.Array:

@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"farm/internal/tables/scan"
 )
 
 // MaxCopy is the largest size in bytes of a workbook or Parquet file that is compressed or
@@ -51,10 +53,10 @@ type RuleSource interface {
 // ChoosingSource is a Source whose file can have several tables.
 type ChoosingSource interface {
 	Source
-	// Choice returns a sentence for the user that names the table which farm reads, and the flag that
-	// selects another table. For a workbook with several sheets, that flag is --sheet. The result is empty
-	// if farm did not have to choose.
-	Choice() string
+	// Tables returns the names of the tables among which farm may choose. The first is that of this source.
+	Tables() []string
+	// OpenTable opens another one of these tables.
+	OpenTable(name string) (Source, error)
 }
 
 // TypedSource is a Source whose file states a type for each column.
@@ -114,9 +116,9 @@ func sourceFormat(raw *bufio.Reader, path string, o *ReaderOptions) Format {
 		return format
 	case format != Auto:
 		return Auto
-	case begins(raw, zipSignature):
+	case scan.Begins(raw, zipSignature):
 		return XLSX
-	case begins(raw, parquetSignature):
+	case scan.Begins(raw, parquetSignature):
 		return Parquet
 	}
 	return Auto
@@ -178,26 +180,28 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	}
 	r.closers = append(r.closers, source)
 	r.hasRows = true
-	if s, ok := source.(ChoosingSource); ok {
-		r.choice = s.Choice()
-	}
-	rows := &sourceRows{source: source, r: r, max: o.MaxRecord, keepSpaces: o.KeepSpaces}
-	rows.tell()
-	table := r.newTable(rows, o)
-	table.ragged = true
-	sample, err := rows.sample()
+	chosen, err := r.chooseTable(source, o)
 	if err != nil {
 		return nil, err
 	}
+	source, rows, table, sample := chosen.rows.source, chosen.rows, chosen.table, chosen.sample
+	rows.r = r
+	rows.tell()
 	var names []Cell
 	if columns := source.Columns(); columns == nil {
-		if names, err = table.names(sample, o.Header); err != nil {
-			return nil, err
-		}
+		names, err = table.readHeader(&chosen.reading, o.Header)
+		sample = table.data(sample)
 		for _, r := range sample { // a sheet does not store empty cells at the end of its header
-			if r.line > table.header && len(r.cells) > len(names) {
-				names = append(names, make([]Cell, len(r.cells)-len(names))...)
-			}
+			names = append(names, make([]Cell, max(len(r.cells)-len(names), 0))...)
+		}
+		if table.header > 0 {
+			table.headerRow.cells = names
+		}
+		if err == nil && o.Header == 0 {
+			err = table.checkHeader(&chosen.reading)
+		}
+		if err != nil {
+			return nil, err
 		}
 	} else {
 		if o.Header != 0 {
@@ -221,10 +225,89 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	return table, nil
 }
 
+// sourceTable is the beginning of a table of a Source.
+type sourceTable struct {
+	rows    *sourceRows
+	table   *tableReader
+	sample  []row
+	reading reading
+}
+
+// beginTable reads the first rows of a Source, and looks for the header.
+func (r *Reader) beginTable(source Source, o *ReaderOptions) (t sourceTable, err error) {
+	t.rows = &sourceRows{source: source, max: o.MaxRecord, keepSpaces: o.KeepSpaces}
+	t.table = r.newTable(t.rows, o)
+	t.table.ragged = true
+	if t.sample, err = t.rows.sample(); err != nil {
+		return t, err
+	}
+	rows := t.sample
+	if names := source.Columns(); names != nil {
+		header := row{cells: make([]Cell, len(names))}
+		for i, name := range names {
+			header.cells[i].Text = name
+		}
+		rows = append([]row{header}, rows[:min(len(rows), 1)]...)
+	}
+	t.reading = t.table.readingOf(rows, o.Header)
+	return t, nil
+}
+
+// rank tells how well the table suits the work: by its names, or else by having columns of data at all, which
+// a sheet with notes has not.
+func (t *sourceTable) rank() int {
+	g := &t.reading
+	if len(g.rows) == 0 {
+		return 0
+	}
+	h, below := &g.rows[g.header], g.rows[g.header+1:]
+	isTable := len(below) > 0 && (h.filled() > 1 || h.hasNumber() || h.standsAboveValues(below))
+	return 1 + boolInt(isTable && g.fit.names == 0) + 2*boolInt(g.fit.names > 0) + boolInt(g.fit.isComplete)
+}
+
+// chooseTable returns the only sheet of a workbook that suits the work best, or else the only table of the source.
+func (r *Reader) chooseTable(source Source, o *ReaderOptions) (sourceTable, error) {
+	best, firstErr := r.beginTable(source, o)
+	book, ok := source.(ChoosingSource)
+	if !ok || len(book.Tables()) < 2 {
+		return best, firstErr
+	}
+	names := book.Tables()
+	equals := []string{names[0]}
+	for _, name := range names[1:] {
+		other, err := book.OpenTable(name)
+		if err != nil {
+			return best, err
+		}
+		t, err := r.beginTable(other, o)
+		switch {
+		case err == nil && t.rank() > best.rank():
+			r.closers = append(r.closers, other)
+			best, equals = t, []string{name}
+			continue
+		case err == nil && t.rank() == best.rank() && t.rank() > 0:
+			equals = append(equals, name)
+		}
+		if err = errors.Join(err, other.Close()); err != nil && firstErr == nil {
+			firstErr = fmt.Errorf("sheet %s %w", quote(name), err)
+		}
+	}
+	switch {
+	case firstErr != nil && !best.reading.fit.isComplete: // the sheet that cannot be read may be the right one
+		return best, fmt.Errorf("%w; --sheet chooses one of %s", firstErr, columnList(names))
+	case len(equals) > 1 && o.Type.Kind == Struct && !best.reading.fit.isComplete:
+		return best, fmt.Errorf("has no sheet with the columns %s; --sheet chooses one of %s", columnList(o.Type.lacking(nil)), columnList(names))
+	case len(equals) > 1:
+		return best, fmt.Errorf("has several sheets that fit: --sheet chooses one of %s", columnList(equals))
+	}
+	r.note("farm reads the sheet %s", quote(equals[0]))
+	return best, nil
+}
+
 // sourceRows reads the rows of a Source.
 type sourceRows struct {
 	source Source
-	r      *Reader // for its notes
+	r      *Reader // for its notes; nil until farm has chosen this table
 	max    int
 	ahead  []row // rows of the sample that next has not returned yet
 	ended  bool
@@ -284,6 +367,9 @@ func (s *sourceRows) read() (row, error) {
 	if source, ok := s.source.(RecordSource); ok {
 		r.exact = slices.Clone(source.Record())
 	}
+	if source, ok := s.source.(MarkingSource); ok {
+		r.marks = source.Marks()
+	}
 	s.own = s.own || r.exact != nil
 	if r.exact == nil && !s.keepSpaces {
 		trimTexts(cells)
@@ -293,9 +379,9 @@ func (s *sourceRows) read() (row, error) {
 	}
 	switch {
 	case len(cells) > MaxColumns:
-		return row{}, at(number, "has more than %d columns: %w", MaxColumns, ErrLimit)
+		return row{}, tooWide(number)
 	case r.size > s.max:
-		return row{}, tooLong(number, s.max)
+		return row{}, scan.TooLong(number, s.max)
 	}
 	return r, nil
 }
@@ -320,6 +406,9 @@ func (s *sourceRows) name(stored string) string {
 
 // tell passes new notes of the source to the reader.
 func (s *sourceRows) tell() {
+	if s.r == nil {
+		return
+	}
 	notes := s.source.Notes()
 	s.r.notes = append(s.r.notes, notes[s.told:]...)
 	s.told = len(notes)

@@ -55,7 +55,6 @@ func TestSources(t *testing.T) {
 		{name: "-", text: parquet, o: typed, want: `{"n":"NaN","b":true,"j":[1],"x":"/w=="}` + "\n" + `{"n":null,"b":null,"j":null,"x":null}` + "\n"},
 		{name: "-", text: parquet, o: typed, typ: "struct{B string; J []int}{}", want: `{"B":"true","J":[1]}` + "\n" + `{"B":"","J":null}` + "\n"},
 		{name: "-", text: parquet, o: typed, typ: "struct{X string}{}", err: "use []byte"},
-		{name: "-", text: parquet, o: ReaderOptions{Sources: sourcesOf(parquet, []string{"value"}, []Cell{{Kind: NullCell}})}, typ: "struct{N int}{}", want: "null\n"},
 		{name: "a.xlsx", text: "[1]\n", o: sheet, want: "[1]\n"},
 		{name: "a.csv", text: "a\n", o: ReaderOptions{Sheet: "x"}, err: "remove --sheet"},
 	} {

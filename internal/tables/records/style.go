@@ -104,16 +104,8 @@ func (c *converter) learn(text string, t *Type) {
 func (b *tableReader) lookAhead(i int) {
 	s, size := &b.columns[i].style, 0
 	for n := 0; s.dates == 0 && size < maxLookahead; n++ {
-		if n == len(b.held) {
-			if b.heldErr != nil {
-				return
-			}
-			r, err := b.rows.next()
-			if err != nil || r.cells == nil {
-				b.heldErr = err
-				return
-			}
-			b.held = append(b.held, r)
+		if n == len(b.held) && !b.hold() {
+			return
 		}
 		r := &b.held[n]
 		size += r.size

@@ -46,19 +46,17 @@ type columnSurvey struct {
 	hasGaps   bool         // a number is another spelling of one that means "no value"
 	noList    bool         // a number with a comma cannot be a list of whole numbers
 
-	decimals    int  // the number of decimals of the first number, plus 1
-	unaligned   bool // other numbers have more or fewer
-	endsInZeros bool // a fraction has a zero at its end
-	codes       codeSurvey
+	codes codeSurvey
 
 	style      style
 	twoOrders  string // the first date that has two meanings
 	otherOrder string // the first date that does not fit --dates
 
-	remark remark
+	usesFlag bool // --missing, --decimal or --dates has given a cell its meaning
+	remark   remark
 }
 
-// remark is a doubt about a column. Columns with the same format share one message, with the example of the first.
+// remark tells why a column stays text. Columns with the same format share one message, with the example of the first.
 type remark struct{ format, example string }
 
 // file returns the survey of a file.
@@ -113,7 +111,11 @@ func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
 	}
 	c.hasNull = c.hasNull || cell.Kind == NullCell
 	text := strings.TrimSpace(cell.Text)
-	if c.words || conv.isMissing(text) || conv.lacks(cell, anyType) {
+	if conv.isMissing(text) || conv.lacks(cell, anyType) {
+		c.usesFlag = c.usesFlag || text != ""
+		return
+	}
+	if c.words {
 		return
 	}
 	class := textClass
@@ -198,6 +200,7 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 	if _, err := timeText(ordered, monthFirst); err != nil {
 		return textClass
 	}
+	c.usesFlag = c.usesFlag || ordered != text
 	c.style.learnOrder(text)
 	if c.twoOrders == "" && conv.needsOrder(text) {
 		c.twoOrders = text
@@ -208,9 +211,7 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 func (c *columnSurvey) addNumber(text string, n *number, numbers *notation) {
 	c.codes.add(text, n)
 	c.signs |= signsOf(n.provedSign())
-	c.decimals = cmp.Or(c.decimals, len(n.fraction)+1)
-	c.unaligned = c.unaligned || c.decimals != len(n.fraction)+1
-	c.endsInZeros = c.endsInZeros || strings.HasSuffix(n.fraction, "0")
+	c.usesFlag = c.usesFlag || (numbers.flag != 0 && n.decimal != 0)
 	if n.ambiguous {
 		c.unusual = c.unusual || !numbers.assumesPoint(n, &Type{Kind: Float})
 		if c.ambiguous == "" {
@@ -241,19 +242,15 @@ func isCode(text string, n *number) bool {
 	return hasZeroFirst || isTelephone || isAddress || isTooLarge
 }
 
-// The remarks about columns. Each continues "in the column X, ", and takes an example.
+// The remarks about columns that stay text. Each continues "in the column X, ", and takes an example.
 const (
-	storedTextRemark = "the file stores values such as %s as text, and numbers would lose their zeros, so they stay text; declare the variable to get numbers"
-	convertedRemark  = "the file stores values such as %s as text, and farm converts them; if they are codes, declare a string"
+	storedTextRemark = "the file stores numbers such as %s as text, so they stay text; declare the variable to get numbers"
+	codeRemark       = "%s can be a code or a list, so the cells stay text; declare the variable to get numbers"
 	listRemark       = "%s can be a list or a number, so such cells stay text; --decimal , reads the comma as the decimal sign"
-	signsRemark      = "numbers such as %s do not fit one decimal sign, so they stay text (--decimal sets the sign)"
+	signsRemark      = "numbers such as %s do not fit one decimal sign, so they stay text"
 	twoNumbersRemark = "%s can be a fraction or have thousands, so such cells stay text; --decimal . or --decimal , sets the decimal sign"
 	twoDatesRemark   = "the rows do not show whether %s begins with the day or the month, so such dates stay text; --dates day-first or --dates month-first reads them as times"
-	dayFirstRemark   = "dates such as %s stay text; --dates day-first reads them as times, in the order that other rows show"
-	monthFirstRemark = "dates such as %s stay text; --dates month-first reads them as times, in the order that other rows show"
 	otherOrderRemark = "%s has its day and month in another order than --dates says, so the dates stay text"
-	fractionRemark   = "farm reads %s as a fraction (--decimal sets the decimal sign); if the cells are lists or codes, declare a string"
-	thousandsRemark  = "farm reads %s as a whole number with thousands (--decimal sets the decimal sign); if the cells are lists or codes, declare a string"
 	digitsRemark     = "neither int nor float64 keeps the digits of all numbers, so those such as %s become text; declare a float64 to round them"
 	wordRemark       = "the cells are text only because of %s; --missing %[1]s reads that as an empty cell"
 )
@@ -316,8 +313,7 @@ func (f *fileSurvey) decide() {
 	usesPoint := isPointUsual || f.shownSigns()&pointSign != 0
 	for _, c := range f.columns {
 		mayBeList := c.isNumeric() && c.signs == commaSign && c.comma != "" && !c.noList
-		prefersText := usesPoint || f.storesAsText(c)
-		if mayBeList && prefersText && f.numbers.flag == 0 {
+		if mayBeList && usesPoint && f.numbers.flag == 0 {
 			c.staysText(listRemark, c.comma)
 		}
 	}
@@ -325,11 +321,9 @@ func (f *fileSurvey) decide() {
 	for _, c := range f.columns {
 		if c.isNumeric() {
 			f.decideSign(c, shown)
-			c.remark = cmp.Or(c.remark, c.codes.remark(c.style.decimal))
 		}
-		isConverted := c.isNumeric() || c.classes == boolClass || c.classes == timeClass
-		if isConverted && f.storesAsText(c) && c.remark.format == "" {
-			c.remark = remark{convertedRemark, c.first}
+		if code := c.codes.example(c.style.decimal); code != "" && c.isNumeric() {
+			c.staysText(codeRemark, code)
 		}
 	}
 }
@@ -362,14 +356,14 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 	flag := signsOf(f.numbers.flag)
 	switch {
 	case c.classes == textClass, c.classes == 0, c.words:
-	case f.storesAsText(c) && c.isNumeric() && c.unaligned && c.endsInZeros: // as the codes 250.0 and 250.00 are
+	case f.storesAsText(c) && c.isNumeric() && flag == 0:
 		c.staysText(storedTextRemark, c.first)
 	case c.word != "" && others&^numberClasses == 0 && !strings.ContainsFunc(c.word, unicode.IsDigit):
 		c.staysText(wordRemark, c.word)
 	case c.classes == timeClass && c.otherOrder != "":
 		c.staysText(otherOrderRemark, c.otherOrder)
-	case c.classes == timeClass && c.twoOrders != "": // even in a known order, because notebooks of releases parse these texts themselves
-		c.staysText(remarkAboutOrder(c.style.dates), c.twoOrders)
+	case c.classes == timeClass && c.twoOrders != "" && c.style.dates != dayFirst && c.style.dates != monthFirst:
+		c.staysText(twoDatesRemark, c.twoOrders)
 	case c.isNumeric() && c.signs|flag == pointSign|commaSign:
 		c.staysText(signsRemark, cmp.Or(c.comma, c.first))
 	case c.isNumeric() && c.stored && !c.classes.fitsNumber():
@@ -377,42 +371,26 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 	}
 }
 
-// remarkAboutOrder returns the remark for dates with two meanings, in a column whose other dates show some orders.
-func remarkAboutOrder(shown DateOrder) string {
-	switch shown {
-	case dayFirst:
-		return dayFirstRemark
-	case monthFirst:
-		return monthFirstRemark
-	}
-	return twoDatesRemark
-}
-
-// decideSign gives a column of numbers its decimal sign. It names the doubt if only other columns or habits decide.
+// decideSign gives a column of numbers its decimal sign, by the rules of notation.json.
 func (f *fileSurvey) decideSign(c *columnSurvey, shown decimalSigns) {
 	c.style.decimal = cmp.Or(f.numbers.flag, c.signs.only())
-	example := ""
-	switch {
-	case f.numbers.flag != 0:
-	case c.signs != 0 && !c.noList:
-		example = c.comma
-	case c.signs != 0, c.ambiguous == "":
-	case shown == pointSign && !strings.Contains(c.ambiguous, ","), shown == 0 && f.numbers.usual == allFloats && !c.unusual:
-		c.style.decimal, example = '.', c.comma
-	case shown.only() != 0:
-		c.style.decimal, example = shown.only(), c.ambiguous
-	case !c.unusual:
-		c.style.decimal, example = '.', c.ambiguous
+	switch lent := f.numbers.lent(shown); {
+	case c.style.decimal != 0, c.ambiguous == "":
+	case lent != 0:
+		c.style.decimal = lent
+	case !c.unusual && shown != commaSign:
+		c.style.decimal = '.'
 	default:
 		c.staysText(twoNumbersRemark, c.ambiguous)
 	}
-	switch {
-	case example == "":
-	case strings.IndexByte(example, c.style.decimal) >= 0:
-		c.remark = remark{fractionRemark, example}
-	default:
-		c.remark = remark{thousandsRemark, example}
-	}
+}
+
+// usesFlag reports whether a flag has given a cell of a column its meaning.
+func (s *Survey) usesFlag(column string) bool {
+	return slices.ContainsFunc(s.files, func(f *fileSurvey) bool {
+		c := f.byName[cmp.Or(column, valueColumn)]
+		return c != nil && (c.usesFlag || c.hasGaps)
+	})
 }
 
 // classes returns the classes of a column in all files. An empty name stands for all columns.

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+
+	"farm/internal/tables/scan"
 )
 
 // rowReader reads the rows of a table. It returns a row without cells after the last one.
@@ -29,23 +32,27 @@ type tableReader struct {
 	conv     converter
 	command  Command // nil unless the records become its arguments
 	goValues bool    // as in ReaderOptions
+	need     Need
 
-	header    int  // line number of the header; 0: none
-	guessed   bool // the first row is the header only because that is usual
-	mayOmit   bool // a text has a header, and rows with its separator, so short rows omit empty cells
-	titled    bool // farm has skipped rows above the header
+	header    int // line number of the header; 0: none
+	headerRow row
+	separator rune
 	numbered  bool // the columns are column1, column2 and so on
-	marks     bool // only cells that need them have quotation marks, so "" differs from no value
-	literal   bool // "" in the header is a name
 	columns   []column
-	noFields  error          // no column fits a field, so only null can be a record
+	keyBytes  int            // about the size of a record without its values
+	twins     [][2]int       // pairs of columns with one name that the work needs; it gets the first
 	positions map[string]int // of the columns, by their stored names
 
-	last    row             // the latest row that became a record
-	noted   map[string]bool // the formats of the notes that noteOnce has added
-	short   bool            // a row has omitted its last cells
-	blank   int             // line of the first empty line in a table of one column
-	skipped struct{ rows, first int }
+	namesArguments bool // see nameArguments
+	choosesColumns bool // the work takes columns by their names
+	marks          bool // only cells that need them have quotation marks, so "" differs from no value
+	literal        bool // "" in the header is a name
+	hasBareCells   bool // some cell has no quotation marks
+	hasUnits       bool // the first row has words above numbers
+
+	misfit string          // the cause why the current row does not fit, or ""
+	begun  bool            // a row has been classified
+	noted  map[string]bool // the formats of the notes that noteOnce has added
 }
 
 // column is a column of a table.
@@ -53,6 +60,7 @@ type column struct {
 	name    string
 	stored  string // the name in the file
 	key     []byte // the name in JSON and a colon
+	field   string // the name of its field, if it has one
 	typ     *Type  // nil: the function has no field for this column
 	unnamed bool   // the header has no name for it
 	sparse  bool   // its empty cells are omitted
@@ -61,58 +69,50 @@ type column struct {
 }
 
 func (r *Reader) newTable(rows rowReader, o *ReaderOptions) *tableReader {
-	b := &tableReader{r: r, rows: rows, survey: r.survey, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), command: o.Command, goValues: o.GoValues, noted: map[string]bool{}}
+	b := &tableReader{r: r, rows: rows, survey: r.survey, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), command: o.Command, goValues: o.GoValues, need: o.need(), noted: map[string]bool{}}
 	b.conv.remark = b.noteOnce
 	return b
 }
 
 // openTable detects the layout of a CSV or TSV file, and returns its scanner.
-func (r *Reader) openTable(t *textBuffer, f Format, o *ReaderOptions) (scanner, error) {
-	split := &textRows{splitter{o.Separator, o.NoQuotes}, t}
-	b := r.newTable(split, o)
-	if line, n, err := t.peekLine(); err == nil && o.Header != t.line {
-		if sep, ok := separatorLine(line); ok && !isQuotedAboveNumber(t.sample()) {
-			t.skip(n)
-			split.separator = cmp.Or(split.separator, sep)
-		}
-	}
-	t.skipTo(o.Header)
-	sample := t.sample()
-	if t.err != nil && !t.ended() { // the layout of an incomplete sample may be wrong
-		return nil, t.err
-	}
-	var err error
-	if split.separator == 0 {
-		if split.separator, err = b.chooseSeparator(sample, t.line, f, o); err != nil {
-			return nil, err
-		}
-	}
-	rows := split.sampleRows(sample, t.line)
-	plain := t.plain || bytes.HasPrefix(sample, []byte("\"\x00"))  // such a name needs a byte-order mark
-	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n")) // a TableWriter may have written it
-	names, err := b.names(rows, o.Header)
+func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, error) {
+	t.SkipTo(o.Header)
+	sample, err := t.Sample()
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case split.separator == ',' && len(names) > 1:
-		b.conv.numbers.usual = allFloats
-	case asWritten && (split.separator == '\t' || len(names) == 1):
-		b.conv.numbers.usual = shortFloats
-		b.conv.numbers.report = func(number string) {
-			r.note("does not show its decimal sign, so farm reads %s as a fraction (--decimal , reads it as thousands)", number)
-		}
+	b, start := r.newTable(nil, o), textSample{bytes.Clone(sample), t.Line(), o.NoQuotes}
+	chosen, err := b.chooseReading(start, f, o)
+	if err != nil {
+		return nil, err
 	}
-	b.mayOmit = b.header > 0 && slices.ContainsFunc(b.data(rows), func(r row) bool { return len(r.cells) > 1 })
-	b.marks = !quotesNeedlessly(b.data(rows))
+	plain := t.IsPlain || bytes.HasPrefix(sample, []byte("\"\x00")) // such a name needs a byte-order mark
+	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n"))  // a TableWriter may have written it
+	t.SkipTo(chosen.firstLine(o.Header))                            // the lines above a table need not be rows
+	b.separator, b.rows = chosen.separator, textRows{t.Rows(chosen.separator, o.NoQuotes)}
+	names, err := b.readHeader(&chosen, o.Header)
+	if err == nil && o.Header == 0 {
+		err = b.checkHeader(&chosen)
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := b.data(start.split(b.separator, len(sample)))
+	switch {
+	case b.separator == ',' && len(names) > 1:
+		b.conv.numbers.usual = allFloats
+	case asWritten && (b.separator == '\t' || len(names) == 1):
+		b.conv.numbers.usual = shortFloats
+	}
+	b.learnQuoting(rows)
 	b.literal = asWritten && b.marks
 	if err := b.begin(names, rows, o); err != nil {
 		return nil, err
 	}
+	r.about = b.describe()
 	if b.literal {
-		b.findBase64(b.data(rows))
+		return b, b.findBase64(rows)
 	}
-	r.about = b.describe(split.separator)
 	return b, nil
 }
 
@@ -124,9 +124,9 @@ func (b *tableReader) data(rows []row) []row {
 	return rows
 }
 
-// begin prepares the reading of records from the names of the columns and the first rows.
+// begin prepares the reading of records from the names of the columns and the first rows below them.
 func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
-	if err := b.match(names, rows); err != nil {
+	if err := b.match(names, o.Header > 0); err != nil {
 		return err
 	}
 	for _, c := range b.columns {
@@ -134,13 +134,15 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 			return at(max(b.header, 1), "has the column %s, but %s has no such field (--strict)", quote(c.name), b.typ.Name)
 		}
 	}
-	if o.KeepAll && b.typ.Kind == Struct && b.noFields == nil {
+	if o.KeepAll && b.typ.Kind == Struct {
 		b.keepAll(o.Strict)
 	}
-	b.learn(b.data(rows))
-	b.findSparse(b.data(rows))
-	b.noteUnusedHeader(names, b.data(rows))
-	b.noteUnits(b.data(rows))
+	for _, col := range b.columns {
+		b.keyBytes += len(col.key) + len(`"",`)
+	}
+	b.learn(rows)
+	b.findSparse(rows)
+	b.hasUnits = b.findUnits(withoutEmpty(rows))
 	b.noteTrimmedNames(names)
 	return nil
 }
@@ -160,9 +162,13 @@ func (b *tableReader) findSparse(rows []row) {
 }
 
 // keepAll makes the records look as in a JSON file: they have the names of the columns as keys, and
-// also the columns without a field. A list of arguments has no place for those, and a name that
-// differs from a field's only in case would replace the value of the field.
+// also the columns without a field. But a name that differs from a field's only in case would
+// replace the value of the field.
 func (b *tableReader) keepAll(strict bool) {
+	if b.typ.Tuple {
+		b.nameArguments()
+		return
+	}
 	var lost []string
 	for i := range b.columns {
 		col := &b.columns[i]
@@ -171,7 +177,7 @@ func (b *tableReader) keepAll(strict bool) {
 			if f != nil && f.Type == col.typ && f.Tag == "" && !b.typ.renames {
 				col.key = append(appendText(nil, col.name), ':')
 			}
-		case f == nil && !b.typ.Tuple && !strict:
+		case f == nil && !strict:
 			col.typ = &Type{Kind: Any}
 		case !col.unnamed:
 			lost = append(lost, col.name)
@@ -180,20 +186,16 @@ func (b *tableReader) keepAll(strict bool) {
 	if len(lost) == 0 {
 		return
 	}
-	why := "another column fills the field with that name"
-	if b.typ.Tuple {
-		why = "the function has no such parameter; add one, or let the function take a struct, which keeps all columns"
-	}
 	for i, name := range lost {
 		lost[i] = quote(name)
 	}
-	b.r.note("--with-inputs leaves out %s: %s", strings.Join(lost, ", "), why)
+	b.r.note("--with-inputs leaves out %s: another column fills the field with that name", strings.Join(lost, ", "))
 }
 
-// match assigns each column its name and the type that the function expects.
-func (b *tableReader) match(names []Cell, sample []row) error {
-	const mostNotes = 10
-	used, renamed := map[string]int{}, 0
+// match assigns each column its name and the type that the function expects. isStated means that the user
+// has named the line of the header, and so accepts that a later column with the same name gets a number.
+func (b *tableReader) match(names []Cell, isStated bool) error {
+	used := map[string]int{}
 	for _, c := range names {
 		used[c.Text] = 1
 	}
@@ -206,12 +208,6 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
 		} else if seen[c.Text] {
 			col.name = unusedName(c.Text, used)
-			renamed++
-			if renamed <= mostNotes {
-				b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
-			} else {
-				b.noteOnce("further columns have the names of earlier ones, and get a number too")
-			}
 		}
 		seen[col.name] = true
 		b.numbered = b.numbered && col.name == fmt.Sprintf("column%d", i+1)
@@ -221,6 +217,60 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 	if b.typ.takesJSON() && len(b.columns) > 1 {
 		b.typ = &Type{Kind: Any}
 	}
+	b.choosesColumns = b.typ.Kind == Struct || (b.command != nil && b.need.ChoosesColumns(b.names()))
+	if err := b.matchTypes(); err != nil {
+		return err
+	}
+	if !isStated {
+		b.findTwins()
+	}
+	return nil
+}
+
+// names returns the names of the columns.
+func (b *tableReader) names() []string {
+	names := make([]string, len(b.columns))
+	for i, col := range b.columns {
+		names[i] = col.name
+	}
+	return names
+}
+
+// findTwins finds the columns that have the name of another one. If the work asks for that name, the two must
+// be equal in each row. A work that takes all columns gets both.
+func (b *tableReader) findTwins() {
+	first := map[string]int{}
+	for i, col := range b.columns {
+		name := col.stored
+		if f := b.typ.field(name); f != nil && !slices.ContainsFunc(b.columns, func(c column) bool { return c.stored == cmp.Or(f.Tag, f.Name) }) {
+			name = f.Name // neither "id" nor "Id" is closer to the field ID
+		}
+		earlier, isTwin := first[name]
+		switch {
+		case !isTwin:
+			first[name] = i
+		case name == "", b.typ.Kind == Struct && col.typ != nil:
+		case b.typ.Kind == Struct && b.columns[earlier].typ != nil, b.command != nil && b.command.Mentions(name):
+			b.twins = append(b.twins, [2]int{earlier, i})
+		case b.command == nil && (b.typ.Kind == Any || b.typ.Kind == Map):
+			b.noteOnce("a later column with the name of an earlier one gets a number: column %d is %s", i+1, quote(col.name))
+		}
+	}
+}
+
+// checkTwins returns an error if two columns with one name differ in a row.
+func (b *tableReader) checkTwins(r *row) error {
+	for _, pair := range b.twins {
+		if first, second := &b.columns[pair[0]], &b.columns[pair[1]]; r.cells[pair[0]].Text != r.cells[pair[1]].Text {
+			return at(r.line, "has different values in the columns %d and %d, which are both called %s: with --header %d that name means the first, and %s the second",
+				pair[0]+1, pair[1]+1, quote(first.name), max(b.header, 1), quote(second.name))
+		}
+	}
+	return nil
+}
+
+// matchTypes assigns each column the type that the function expects.
+func (b *tableReader) matchTypes() error {
 	switch b.typ.Kind {
 	case Any:
 	case Map, List:
@@ -228,7 +278,7 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 			b.columns[i].typ = b.typ.Elem
 		}
 	case Struct:
-		return b.matchFields(sample)
+		return b.matchFields()
 	default:
 		if !b.typ.Kind.scalar() || len(b.columns) > 1 {
 			return at(max(b.header, 1), "begins a %s, and the function takes %s: a row needs a struct, a map or any", tableOf(len(b.columns)), b.typ.Name)
@@ -254,7 +304,7 @@ func unusedName(name string, used map[string]int) string {
 
 // findBase64 finds the columns for []byte that hold base64, as a TableWriter writes bytes. Without
 // padding, base64 cannot be told from words.
-func (b *tableReader) findBase64(rows []row) {
+func (b *tableReader) findBase64(rows []row) error {
 	for i := range b.columns {
 		col := &b.columns[i]
 		if col.typ == nil || col.typ.Kind != Bytes || col.typ.array {
@@ -272,16 +322,17 @@ func (b *tableReader) findBase64(rows []row) {
 		if col.base64 {
 			b.r.note("column %s holds base64, so %s gets the decoded bytes; a string gets the text", quote(col.name), col.typ.Name)
 		} else if all && some {
-			b.r.note("column %s may hold base64, but %s gets the text; JSON Lines keeps bytes exactly", quote(col.name), col.typ.Name)
+			return at(max(b.header, 1), "has the column %s, which can hold base64 or plain text: use a string instead of %s, and convert it", quote(col.name), col.typ.Name)
 		}
 	}
+	return nil
 }
 
 // describe describes the layout of the table.
-func (b *tableReader) describe(separator rune) string {
-	name := map[rune]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "vertical bar"}[separator]
+func (b *tableReader) describe() string {
+	name := map[rune]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "vertical bar"}[b.separator]
 	if name == "" {
-		name = quote(string(separator))
+		name = quote(string(b.separator))
 	}
 	out := tableOf(len(b.columns))
 	if len(b.columns) != 1 {
@@ -307,51 +358,102 @@ func tableOf(columns int) string {
 func (b *tableReader) next() (Record, error) {
 	for {
 		r, err := b.nextRow()
-		switch {
-		case err != nil:
+		if err != nil {
 			return Record{}, err
-		case r.cells == nil:
-			b.noteEnd()
+		}
+		if r.cells == nil {
 			return Record{}, io.EOF
-		case b.skips(&r):
-			b.recordEmpty(&r)
-			continue
 		}
-		if err := b.checkWidth(&r); err != nil {
-			return Record{}, err
+		var out []byte
+		keep, failure, err := b.admit(&r)
+		switch {
+		case keep && failure != "":
+			out = appendUnfit(nil, b.typ, r.line, failure)
+		case keep:
+			out, err = b.convert(&r)
 		}
-		if b.ragged && r.exact == nil && b.skips(&r) { // it had only a remark
-			continue
-		}
-		b.noteRow(&r)
-		for i := 0; b.survey.collects() && i < len(r.cells); i++ {
-			b.survey.add(b.columns[i].name, r.cells[i], &b.conv)
-		}
-		out, err := b.recordOrNull(r)
 		if err == nil && len(out) > b.max {
-			err = tooLong(r.line, b.max)
+			err = scan.TooLong(r.line, b.max)
 		}
-		return Record{out, r.line}, err
+		if out != nil || err != nil {
+			return Record{out, r.line}, err
+		}
 	}
 }
 
-// recordOrNull returns the record of a row. farm writes null, the result of a failed input, as a row
-// without values. So such a row is null if the function cannot take its cells.
-func (b *tableReader) recordOrNull(r row) ([]byte, error) {
-	out, err := b.record(r)
+// convert returns the record of a row, or nil if the user skips it.
+func (b *tableReader) convert(r *row) ([]byte, error) {
+	if err := b.checkTwins(r); err != nil {
+		return nil, err
+	}
+	b.misfit = ""
+	out := b.record(r)
+	if r.isVoid() || (r.exact != nil && isNull(r.exact)) {
+		out, err := b.convertVoid(r, out)
+		b.surveyRow(r, out)
+		return out, err
+	}
+	if b.misfit != "" {
+		if keep, _, err := b.r.settleUnfit(unfitRow, r.line, b.misfit); !keep {
+			return nil, err
+		}
+	}
+	b.surveyRow(r, out)
+	return out, nil
+}
+
+// surveyRow adds the cells of a row to the survey, if the row has become a record.
+func (b *tableReader) surveyRow(r *row, record []byte) {
+	for i := 0; record != nil && b.survey.collects() && i < len(r.cells); i++ {
+		b.survey.add(b.columns[i].name, r.cells[i], &b.conv)
+	}
+}
+
+// convertVoid is the end of convert for a row without values, whose cells have given the record out. farm writes
+// null, the result of a failed input, as such a row. So the work must be able to tell it from values.
+func (b *tableReader) convertVoid(r *row, out []byte) ([]byte, error) {
 	wasNull := r.exact != nil && isNull(r.exact)
-	mayBeNull := !b.typ.Tuple && (!b.schema || r.exact != nil || b.noFields != nil)
+	hasOnlyTexts := len(r.cells) > 1 && !slices.ContainsFunc(r.cells, func(c Cell) bool { return !c.quoted })
+	mayBeNull := wasNull || (r.exact == nil && !b.schema && !hasOnlyTexts)
+	if !mayBeNull && b.misfit == "" {
+		return out, nil
+	}
+	showsGap := func(c column) bool { return c.typ != nil && c.typ.mayBeNull() }
+	hidesGap := b.typ.Kind == Struct && len(b.columns) > 1 && !slices.ContainsFunc(b.columns, showsGap)
+	if wasNull || b.misfit != "" || (hidesGap && b.typ.Pointer) {
+		out = []byte("null")
+	}
+	isEmptyText := len(b.columns) == 1 && !wasNull && b.misfit == "" // a single column cannot tell the two apart
+	takesIt := !hidesGap
+	if isNull(out) {
+		takesIt = b.typ.mayBeNull() || b.typ.takesJSON()
+	}
+	takesIt = takesIt && b.command == nil
+	if _, hasRule := b.r.rowRules[emptyRow]; !hasRule && (takesIt || isEmptyText) {
+		return out, nil
+	}
+	keep, fails, err := b.r.settleUnfit(emptyRow, r.line, noValues)
 	switch {
-	case err != nil && (wasNull || mayBeNull && r.isVoid()):
-		b.noteOnce("line %d has no values, so its record is null, which a function gets as the zero value", r.line)
-		return []byte("null"), nil
-	case b.command != nil && r.isVoid():
-		b.noteOnce("line %d has no values, and the command runs for it too", r.line)
+	case fails:
+		return appendUnfit(nil, b.typ, r.line, noValues), nil
+	case keep:
+		return out, nil
 	}
-	if wasNull {
-		return []byte("null"), nil
+	return nil, err
+}
+
+// hold reads a further row into held, and reports whether there is one.
+func (b *tableReader) hold() bool {
+	if b.heldErr != nil {
+		return false
 	}
-	return out, err
+	r, err := b.rows.next()
+	if r.cells == nil {
+		b.heldErr = err
+		return false
+	}
+	b.held = append(b.held, r)
+	return true
 }
 
 func (b *tableReader) nextRow() (row, error) {
@@ -366,110 +468,37 @@ func (b *tableReader) nextRow() (row, error) {
 	return b.rows.next()
 }
 
-// skips reports whether r is an empty row. Quotation marks make such a row a record.
-func (b *tableReader) skips(r *row) bool {
-	if b.schema || !r.empty() {
-		return false
-	}
-	quoted := slices.ContainsFunc(r.cells, func(c Cell) bool { return c.quoted })
-	return !quoted || len(r.cells) != len(b.columns) || !b.marks && len(b.columns) > 1
-}
-
-// checkWidth returns an error if a row does not have a cell for each column.
-func (b *tableReader) checkWidth(r *row) error {
-	n := len(b.columns)
-	if b.ragged {
-		r.pad(n)
-	}
-	for len(r.cells) > n && r.cells[len(r.cells)-1].Text == "" {
-		r.cells = r.cells[:len(r.cells)-1]
-	}
-	if len(r.cells) == n {
-		return nil
-	}
-	if b.ragged {
-		return b.cutRemark(r)
-	}
-	if len(r.cells) < n && b.mayOmit {
-		return b.fillRow(r)
-	}
-	than := "the header"
-	if b.header == 0 {
-		than = "the table"
-	}
-	return at(r.line, "has %d columns, %s has %d: a field that holds the separator or a line end needs quotation marks", len(r.cells), than, n)
-}
-
-// fillRow adds the empty cells that a row of a text has omitted at its end. It returns an error if the file seems to
-// be cut off in this row.
-func (b *tableReader) fillRow(r *row) error {
-	if r.unended && !b.short {
-		return at(r.line, "has %d columns, the header has %d, and the file ends without a line end: it may be incomplete; if it is not, add the line end", len(r.cells), len(b.columns))
-	}
-	b.short = true
-	if len(r.cells) == 1 {
-		b.noteOnce("line %d has only the cell %s, and farm reads it as a record whose other cells are empty: remove the line if it is a remark", r.line, quote(r.cells[0].Text))
-	} else {
-		b.noteOnce("line %d has %d columns, the header has %d: farm fills such rows with empty cells; a field that holds a line end needs quotation marks",
-			r.line, len(r.cells), len(b.columns))
-	}
-	r.pad(len(b.columns))
-	return nil
-}
-
-// cutRemark removes the cells to the right of the table from a row of a sheet. It returns an error if
-// they may be values, because the columns need no names.
-func (b *tableReader) cutRemark(r *row) error {
-	last := len(r.cells)
-	if b.typ.Kind == List || b.header == 0 && !b.schema {
-		return at(r.line, "has %s in column %d, but the table has %d columns in its first rows: remove the cell, or give its column a name in a header",
-			quote(r.cells[last-1].Text), last, len(b.columns))
-	}
-	b.noteOnce("farm ignores cells to the right of the table, such as %s in row %d, column %d; a name in the header makes them a column",
-		quote(r.cells[last-1].Text), r.line, last)
-	r.cells = r.cells[:len(b.columns)]
-	return nil
-}
-
-// record returns a row as the JSON that the function takes.
-func (b *tableReader) record(r row) ([]byte, error) {
+// record returns a row as the JSON that the function takes. It sets b.misfit if a value does not fit.
+func (b *tableReader) record(r *row) []byte {
 	b.conv.floats = b.goValues && r.exact == nil
 	if b.takesWhole(r.exact) {
 		b.conv.use(style{})
 		out, err := b.conv.appendJSON(nil, r.exact, b.typ)
 		if err != nil {
-			return nil, at(r.line, "cannot be read: %w", err)
+			b.misfit = "cannot be read: " + err.Error()
+			return appendUnfit(nil, b.typ, r.line, b.misfit)
 		}
-		return out, nil
+		return out
 	}
 	if shapeOf(r.exact) == ObjectShape {
-		b.spreadObject(&r)
+		b.spreadObject(r)
 	}
+	out := make([]byte, 0, r.size+b.keyBytes)
 	switch {
-	case b.noFields != nil:
-		return nil, b.noFields
 	case b.typ.Kind.scalar():
-		return b.appendCell(nil, &r, 0)
-	case b.typ.Tuple:
-		return b.arguments(r)
+		return b.appendCell(out, r, 0)
+	case b.typ.Tuple && !b.namesArguments:
+		return b.appendArguments(out, r)
 	case b.typ.Kind == List:
-		return b.list(r)
+		return b.appendList(out, r)
 	}
-	var err error
-	out := []byte{'{'}
+	out = append(out, '{')
 	for i := range r.cells {
-		col := &b.columns[i]
-		if b.omits(&r, i) {
-			continue
-		}
-		if len(out) > 1 {
-			out = append(out, ',')
-		}
-		if out, err = b.appendCell(append(out, col.key...), &r, i); err != nil {
-			return nil, err
+		if !b.omits(r, i) {
+			out = b.appendCell(append(appendKey(out, nil), b.columns[i].key...), r, i)
 		}
 	}
-	return append(out, '}'), nil
+	return append(out, '}')
 }
 
 // omits reports whether the object of a row has no key for cell i.
@@ -486,63 +515,51 @@ func (b *tableReader) omits(r *row, i int) bool {
 	return false
 }
 
-// list returns a row as a JSON array. Lists of different lengths have numbered columns, and the
+// appendList appends a row as a JSON array. Lists of different lengths have numbered columns, and the
 // shorter ones end in empty cells.
-func (b *tableReader) list(r row) ([]byte, error) {
+func (b *tableReader) appendList(out []byte, r *row) []byte {
 	n := len(r.cells)
 	for b.numbered && (b.header > 0 || b.schema) && n > 0 && (r.cells[n-1] == Cell{} || n == 1 && r.empty() && !b.typ.Elem.isText()) {
 		n--
 	}
-	var err error
-	out := []byte{'['}
+	out = append(out, '[')
 	for i := range n {
-		if i > 0 {
-			out = append(out, ',')
-		}
-		if out, err = b.appendCell(out, &r, i); err != nil {
-			return nil, err
-		}
+		out = b.appendCell(appendKey(out, nil), r, i)
 	}
-	return append(out, ']'), nil
+	return append(out, ']')
 }
 
-// arguments returns a row as a JSON array of arguments, in the order of the parameters.
-func (b *tableReader) arguments(r row) ([]byte, error) {
-	out := []byte{'['}
-	for i := range b.typ.Fields {
-		f := &b.typ.Fields[i]
-		for j := range b.columns {
-			if b.columns[j].typ != f.Type {
-				continue
-			}
-			if i > 0 {
-				out = append(out, ',')
-			}
-			var err error
-			if out, err = b.appendCell(out, &r, j); err != nil {
-				return nil, err
-			}
+// appendArguments appends a row as a JSON array of arguments, in the order of the parameters.
+func (b *tableReader) appendArguments(out []byte, r *row) []byte {
+	out = append(out, '[')
+	for _, f := range b.typ.Fields {
+		out = appendKey(out, nil)
+		if i := slices.IndexFunc(b.columns, func(c column) bool { return c.typ == f.Type }); i >= 0 {
+			out = b.appendCell(out, r, i)
+		} else {
+			out = append(out, "null"...) // for --zero
 		}
 	}
-	return append(out, ']'), nil
+	return append(out, ']')
 }
 
 // appendCell adds the JSON of cell i of a row to out.
-func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error) {
+func (b *tableReader) appendCell(out []byte, r *row, i int) []byte {
+	var err error
+	before := out
 	c, col := r.cells[i], &b.columns[i]
 	b.noteCell(r.line, c, col)
 	if col.typ.Kind == Time && col.style.dates == 0 && b.conv.needsOrder(c.Text) {
 		b.lookAhead(i)
 	}
 	b.conv.use(col.style)
-	b.noteBorrowedSign(c, col)
 	switch {
 	case r.values != nil && r.values[i] != nil:
 		out, err = b.conv.appendJSON(out, r.values[i], col.typ)
 	case c == Cell{} && col.typ.Kind == Bytes && !col.typ.array:
-		return append(out, "null"...), nil
+		return append(out, "null"...)
 	case c.quoted && c.Text == "" && b.marks && col.typ.Kind == String && !col.typ.Quoted && (i > 0 || !r.empty()):
-		return append(out, `""`...), nil
+		return append(out, `""`...)
 	case col.base64 && !b.conv.isMissing(c.Text):
 		_, err = base64.StdEncoding.DecodeString(c.Text)
 		out = appendText(out, c.Text)
@@ -550,11 +567,13 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error
 		out, err = b.conv.appendCell(out, c, col.typ)
 	}
 	col.style = b.conv.style()
-	if err != nil && r.isTotal() && !b.schema {
-		return nil, at(r.line, "begins with %s, and column %s cannot be read: remove the line if it holds sums", quote(r.cells[0].Text), quote(col.name))
+	if err == nil {
+		return out
 	}
-	if err != nil {
-		return nil, at(r.line, "cannot be read: column %s: %w", quote(col.name), err)
+	cause := fmt.Sprintf("cannot be read: column %s: %v", quote(col.name), err)
+	if lack, ok := errors.AsType[*noValueError](err); ok && lack.of == col.typ && b.typ.Kind == Struct {
+		cause += ", or " + zeroAdvice(col.field)
 	}
-	return out, nil
+	b.misfit = cmp.Or(b.misfit, cause)
+	return appendUnfit(before, col.typ, r.line, cause)
 }

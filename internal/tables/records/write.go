@@ -8,7 +8,6 @@ import (
 	"io"
 	"iter"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -254,8 +253,8 @@ func CellOf(value json.RawMessage) Cell {
 	return Cell{Kind: NumberCell, Text: string(value)}
 }
 
-// WriteText writes the table in the format CSV or TSV. Unless raw is set, it puts an apostrophe
-// before each text that a spreadsheet would evaluate, and returns the number of these.
+// WriteText writes the table in the format CSV or TSV. Unless raw is set, it escapes
+// each text that a spreadsheet would evaluate, and returns the number of these.
 func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err error) {
 	if t.IsBlank() {
 		return 0, nil
@@ -280,12 +279,22 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 	w.row(cells)
 	err = t.Each(func(r TableRow) error {
 		for i, value := range r.Values {
-			c := CellOf(value)
+			c, s := CellOf(value), t.Schema(i)
+			c, _ = s.WithUnit(c)
 			// Quotation marks tell an empty text from no value, where a column or a list can have both.
-			c.quoted = c.Kind == TextCell && c.Text == "" && (r.Shape == ListShape || t.filled[i] < t.rows-t.nulls)
+			if c.Kind == TextCell && c.Text == "" {
+				c.quoted = r.Shape == ListShape || t.filled[i] < t.rows-t.nulls || (s != nil && s.isPointer)
+			}
 			cells[i] = c
 		}
-		if !slices.ContainsFunc(cells, func(c Cell) bool { return c.Text != "" || c.quoted }) {
+		isEmpty := !slices.ContainsFunc(cells, hasText)
+		hasOnlyTexts := !slices.ContainsFunc(cells, func(c Cell) bool { return c.Kind != TextCell })
+		if (isEmpty && hasOnlyTexts) || looksOdd(cells, names) { // see tableReader.isMarked
+			for i := range cells {
+				cells[i].quoted = cells[i].Kind != NullCell
+			}
+		}
+		if isEmpty && !slices.ContainsFunc(cells, isQuoted) {
 			cells[0].quoted = true // readers skip empty rows
 		}
 		w.row(cells)
@@ -322,28 +331,16 @@ func (w *textWriter) row(cells []Cell) {
 			_, _ = w.out.WriteString(w.separator)
 		}
 		s := c.Text
-		if !w.raw && c.Kind == TextCell && isFormula(s) {
-			s = "'" + s
+		if !w.raw && c.Kind != NumberCell {
+			s = escape(s)
+		}
+		if s != c.Text {
 			w.escaped++
 		}
-		if c.quoted || strings.ContainsAny(s, w.special) || strings.TrimSpace(s) != s {
+		if c.quoted || strings.ContainsAny(s, w.special) || strings.TrimSpace(s) != s || hidesFormula(s) {
 			s = `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
 		}
 		_, _ = w.out.WriteString(s)
 	}
 	_ = w.out.WriteByte('\n')
-}
-
-// formulaSigns begin a formula. Spreadsheets in East Asia also accept the wide forms.
-const formulaSigns = "=+-@＝＋－＠"
-
-// signedNumber matches the texts with a sign that a spreadsheet reads as a number.
-var signedNumber = regexp.MustCompile(`^[+-]([0-9]+[.,]?)*[.,]?[0-9]+([eE][+-]?[0-9]+)?$`)
-
-// isFormula reports whether a spreadsheet may evaluate a text. Some ignore white space and
-// control characters at its beginning.
-func isFormula(s string) bool {
-	s = strings.TrimLeftFunc(s, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) || r == '\ufeff' })
-	first, _ := utf8.DecodeRuneInString(s)
-	return s != "" && strings.ContainsRune(formulaSigns, first) && !signedNumber.MatchString(s)
 }

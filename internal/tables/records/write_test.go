@@ -7,7 +7,8 @@ import (
 	"go/token"
 	"go/types"
 	"reflect"
-	"strconv"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,6 +55,7 @@ func TestWriteText(t *testing.T) {
 		{"", ""},
 		{"null\n{}\n", "value\n\"\"\n\"\"\n"},
 		{`{"Pay (£)":-5,"note":"","b":"x;y|z"}` + "\n", "Pay (£),note,b\n-5,,x;y|z\n"},
+		{`{"a":"x;=1+1","b":"'=1","c":"48.1;-11.5","d":"'tis"}` + "\n", "a,b,c,d\nx;'=1+1,''=1,48.1;-11.5,'tis\n"},
 		{`{"=a":"-5","b":"-5+5","c":-1e-7,"d":" @x","e":"-1.234,50"}` + "\n", "\"'=a\",\"b\",\"c\",\"d\",\"e\"\n-5,'-5+5,-1e-7,' @x,\"-1.234,50\"\n"},
 	} {
 		if got, _ := written(t, c.in, CSV, false); got != c.csv {
@@ -65,9 +67,22 @@ func TestWriteText(t *testing.T) {
 // awkwardText generates texts that a reader or a spreadsheet may take for something else.
 var awkwardText = rapid.Custom(func(t *rapid.T) string {
 	pieces := []string{"a", "é", "Total", " ", ",", ";", "\t", "|", `"`, "'", "\n", "\r", "\r\n", "#", "=", "+", "-", "@", "＝", "1", "1.125", "1,5", "2024",
-		"null", "true", "{}", "[1]", "sep=", "```", "<html", "PAR1", "BZh", "PK\x03\x04", "%PDF", "\ufeff", "\x00", "\u00a0", "NA", "column1", "value"}
+		"null", "true", "{}", "[1]", "sep=", "```", "<html", "PAR1", "BZh", "PK\x03\x04", "%PDF", "\ufeff", "\x00", "\u00a0", "NA", "column1", "value", "'=", ";-"}
 	return strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 3).Draw(t, "pieces"), "")
 })
+
+var beginsWithNumber = regexp.MustCompile(`^[+-][0-9.,]+(e[+-]?[0-9]+)?($|[,\t\r\n"])`)
+
+// cellsAtSemicolons returns the cells that a spreadsheet sees if it expects semicolons.
+func cellsAtSemicolons(t rapid.TB, text string) []string {
+	r := csv.NewReader(strings.NewReader(text))
+	r.Comma, r.LazyQuotes, r.FieldsPerRecord = ';', true, -1
+	rows, err := r.ReadAll()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.Concat(rows...)
+}
 
 // No cell or header is a formula, each changed text is counted, and nothing else changes.
 func TestTextStaysText(t *testing.T) {
@@ -91,15 +106,19 @@ func TestTextStaysText(t *testing.T) {
 		safe, escaped := parse(false)
 		raw, none := parse(true)
 		for i, cell := range safe {
-			start := strings.TrimLeft(raw[i], " \t\r\n\x00\u00a0\ufeff")
-			_, err := strconv.ParseFloat(start, 64)
-			signed := start != "" && strings.ContainsRune("=+-@＝", []rune(start)[0]) && err != nil
-			digitsOnly := signed && strings.ContainsAny(start[:1], "+-") && strings.Trim(start[1:], "0123456789.,") == ""
-			switch {
-			case signed && cell == "'"+raw[i]:
+			if cell != raw[i] {
 				escaped--
-			case cell != raw[i], signed && !digitsOnly:
+			}
+			if Unescape(cell) != raw[i] {
 				t.Fatalf("%q became %q", raw[i], cell)
+			}
+		}
+		text, _ := written(t, lines, f, false)
+		for _, cell := range slices.Concat(safe, cellsAtSemicolons(t, text)) {
+			start := strings.TrimLeft(cell, " \t\r\n\x00\u00a0\ufeff")
+			isSigned := start != "" && strings.ContainsRune("=+-@＝", []rune(start)[0])
+			if isSigned && !beginsWithNumber.MatchString(start) {
+				t.Fatalf("%q has the formula %q", text, cell)
 			}
 		}
 		if escaped != 0 || none != 0 {
@@ -116,7 +135,7 @@ func readsBack[T any](t *testing.T, goType string, record *rapid.Generator[T]) {
 		if strings.HasPrefix(goType, "*struct") && strings.Trim(jsonLines(t, want), "nul\n") == "" {
 			t.Skip("a table of failed inputs alone has no column for any field")
 		}
-		text, _ := written(t, jsonLines(t, want), f, true)
+		text, _ := written(t, jsonLines(t, want), f, false)
 		v, err := types.Eval(token.NewFileSet(), nil, token.NoPos, goType)
 		if err != nil {
 			t.Fatal(err)
@@ -164,7 +183,8 @@ func TestWrittenTablesAreRead(t *testing.T) {
 		return r
 	}), true))
 	// A column without a name is called column1, because R writes the names of rows like this.
-	readsBack(t, "map[string]float64", rapid.MapOfN(awkwardText.Filter(func(s string) bool { return s != "" }), number, 1, 3))
+	// A carriage return in the first line is the line end of an old Mac.
+	readsBack(t, "map[string]float64", rapid.MapOfN(awkwardText.Filter(func(s string) bool { return s != "" && !strings.Contains(s, "\r") }), number, 1, 3))
 }
 
 // A table tells an empty text from nil, and keeps floats that JSON lacks.

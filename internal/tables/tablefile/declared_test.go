@@ -69,6 +69,11 @@ func writeResults(t rapid.TB, f records.Format, sig *types.Signature, results ..
 func fileOfTable(t rapid.TB, f records.Format, table *records.Table) ([]byte, Changes) {
 	t.Helper()
 	var file bytes.Buffer
+	if f == records.CSV || f == records.TSV {
+		_, err := table.WriteText(&file, f, false)
+		must(t, err)
+		return file.Bytes(), Changes{}
+	}
 	write := WriteParquet
 	if f == records.XLSX {
 		write = WriteXLSX
@@ -214,7 +219,9 @@ func TestSchemaFollowsTheFunction(t *testing.T) {
 		if typ.Kind() == reflect.Pointer { // a pointer to a struct without values is read as nil
 			return
 		}
-		got, _, err := read(records.Parquet, file, records.ReaderOptions{Type: records.TypeOf(sig.Results().At(0).Type())})
+		failures, err := records.ParseRowRules([]string{"empty=keep"})
+		must(t, err)
+		got, _, err = read(records.Parquet, file, records.ReaderOptions{Type: records.TypeOf(sig.Results().At(0).Type()), Rows: failures})
 		must(t, err)
 		if want := strings.Join(results, "\n"); !slices.Equal(asGoReads(t, typ, got), asGoReads(t, typ, want)) {
 			t.Fatalf("%s: read\n%swant\n%s", typ, got, want)

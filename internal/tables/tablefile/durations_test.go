@@ -12,10 +12,12 @@ import (
 )
 
 // readDuration returns what a field of the type time.Duration gets from a cell of a CSV file.
-func readDuration(cell string) string {
+func readDuration(cell string) string { return readDurationIn(cell, 0) }
+
+func readDurationIn(cell string, unit time.Duration) string {
 	typ := structWith(records.Type{Kind: records.Integer, Bits: 64, Name: "time.Duration"}, "Name", "Took")
 	typ.Fields[0].Type = &records.Type{Kind: records.String}
-	return readAt("t.csv", fmt.Appendf(nil, "name,took\na,%q\n", cell), records.ReaderOptions{Type: typ})
+	return readAt("t.csv", fmt.Appendf(nil, "name,took\na,%q\n", cell), records.ReaderOptions{Type: typ, DurationUnit: unit})
 }
 
 func TestSpellingsOfDurations(t *testing.T) {
@@ -49,15 +51,34 @@ func TestSpellingsOfDurations(t *testing.T) {
 func TestDoubtfulDurations(t *testing.T) {
 	for cell, want := range map[string]string{
 		"3 days":      `"Took":259200000000000}`,
-		"90":          `"Took":90}` + "\n" + `"90" has no unit`,
+		"90":          `"90" has no unit`,
+		"0":           `"Took":0}`,
+		"30000000000": `"Took":30000000000}`,
 		"1:30":        "is not a duration",
 		"P1M":         "is not a duration",
 		"P":           "is not a duration",
-		"0.25":        "is not a duration",
+		"0.25":        "has no unit",
 		"200000 days": "at most 292 years",
 	} {
 		if got := readDuration(cell); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", cell, got, want)
+		}
+	}
+}
+
+func TestUnitOfPlainNumbers(t *testing.T) {
+	for _, c := range []struct{ cell, unit, want string }{
+		{"90", "s", `"Took":90000000000}`},
+		{"1234567", "ns", `"Took":1234567}`},
+		{"0.25", "ms", `"Took":250000}`},
+		{"0.00104166666666667", "d", `"Took":90000000000}`},
+		{"1m", "s", `"Took":60000000000}`},
+		{"0.25", "ns", "is not a duration"},
+		{"1e18", "s", "at most 292 years"},
+	} {
+		unit, err := records.ParseDurationUnit(c.unit)
+		if got := readDurationIn(c.cell, unit); err != nil || !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: %s, %v; want %s", c.cell, c.unit, got, err, c.want)
 		}
 	}
 }

@@ -86,7 +86,8 @@ func (p *parquetFile) applyArrow() (applied bool) {
 	}
 	defer func() {
 		if recover() != nil || !applied {
-			p.note("has metadata of Arrow that farm cannot read, so durations may lack their unit, and times their zone")
+			p.hasLostUnits = true
+			p.note("has metadata of Arrow that farm cannot read, so it reads times in UTC, and durations as the stored numbers")
 		}
 	}()
 	data, err := base64.StdEncoding.DecodeString(text)

@@ -152,6 +152,7 @@ func (p *parquetFile) prepareLeaf(f *field, need records.Need, column string) {
 		p.note("column %.40q holds durations, which farm reads as nanoseconds", column)
 	}
 	convert, noted := f.convert, false
+	countsNanoseconds := need.LacksUnit() && !p.hasLostUnits
 	note := func(format string) {
 		if !noted {
 			noted = true
@@ -160,6 +161,7 @@ func (p *parquetFile) prepareLeaf(f *field, need records.Need, column string) {
 	}
 	f.convert = func(v parquet.Value) (records.Cell, error) {
 		c, err := convert(v)
+		c.Nanoseconds = c.Nanoseconds || (countsNanoseconds && c.Kind == records.NumberCell)
 		if c.Kind != records.BytesCell || err != nil {
 			return c, err
 		}

@@ -98,7 +98,7 @@ func TestUnitsAndZonesOfArrow(t *testing.T) {
 		t.Error(got)
 	}
 	file = parquetOf(t, []struct{ S int64 }{{90}}, parquet.KeyValueMetadata("ARROW:schema", unitsSchema[:40]))
-	if got := readAt("t.parquet", file, records.ReaderOptions{}); !strings.Contains(got, "durations may lack their unit") {
+	if got := readAt("t.parquet", file, records.ReaderOptions{Type: structWith(duration, "S")}); !strings.Contains(got, "has no unit") {
 		t.Error(got)
 	}
 }

@@ -32,7 +32,7 @@ type pandasColumn struct {
 func (p *parquetFile) readPandas() *pandasFrame {
 	frame := &pandasFrame{byName: map[string]pandasColumn{}}
 	if text, _ := p.file.Lookup("pandas"); text != "" && json.Unmarshal([]byte(text), frame) != nil {
-		p.note("has metadata of pandas that farm cannot read, so an index may be missing")
+		p.note("has metadata of pandas that farm cannot read, so it reads only the stored columns")
 	}
 	for _, c := range frame.Columns {
 		frame.byName[c.FieldName] = c

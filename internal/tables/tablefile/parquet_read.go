@@ -17,15 +17,16 @@ import (
 
 // parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column that the work needs.
 type parquetFile struct {
-	file      *parquet.File
-	checker   pageChecker
-	maxRecord int
-	fields    []*field  // the columns of the table
-	cursors   []*cursor // the columns of the file, which splits lists and structs
-	names     []string
-	rows      int64
-	notes     []string
-	rules     []string // see Rules
+	file         *parquet.File
+	checker      pageChecker
+	maxRecord    int
+	fields       []*field  // the columns of the table
+	cursors      []*cursor // the columns of the file, which splits lists and structs
+	names        []string
+	rows         int64
+	hasLostUnits bool // the metadata that would give durations their units cannot be read
+	notes        []string
+	rules        []string // see Rules
 
 	hasUnnamed bool // the table lacks columns, because the command does not name them
 

@@ -164,8 +164,8 @@ func TestOwnFilesFollowTheRulesOfCells(t *testing.T) {
 		for _, c := range []struct{ lines, goType, want, message string }{
 			{`{"a":1,"b":2}` + "\n" + `{"a":3}`, "struct{ A, B int }", `{"A":1,"B":2}`, "use *int"},
 			{`{"a":1,"b":2}` + "\n" + `{"a":3}`, "struct{ A, B int `json:\",omitempty\"` }", `{"A":1,"B":2} {"A":3}`, ""},
-			{`{"a":1}` + "\nnull", "struct{ A int }", `{"A":1} null`, "has no values"},
-			{"1\nnull", "int", "1 null", "has no values"},
+			{`{"a":1}` + "\nnull", "struct{ A int }", `{"A":1}`, "has no values"},
+			{"1\nnull", "int", "1", "has no values"},
 			{"[1,null,2]", "[]int", "", "use *int"},
 			{`{" a":" x ","b":"aGk=","c":""}`, "struct{ A string; B []byte; C *string }", `{"A":" x ","B":"aGk=","C":""}`, ""},
 			{`{"a":1,"b":2}` + "\n" + `{"b":3}`, "", `{"a":1,"b":2} {"a":null,"b":3}`, ""},
@@ -184,7 +184,7 @@ func TestFormattedRowsBelowOwnTable(t *testing.T) {
 	must(t, err)
 	bold, err := book.NewStyle(&excelize.Style{Font: &excelize.Font{Bold: true}})
 	must(t, err, book.SetRowHeight("Sheet1", 5, 30), book.SetCellStyle("Sheet1", "A6", "A6", bold), book.SetCellValue("Sheet1", "C2", "check"))
-	wantOutcome(t, outcomeOf(records.XLSX, bytesOf(t, book), records.ReaderOptions{}), `{"a":[1]} null {}`, `"check" in row 2, column 3`)
+	wantOutcome(t, outcomeOf(records.XLSX, bytesOf(t, book), records.ReaderOptions{}), `{"a":[1]} null {}`, "")
 }
 
 func TestRemarkFarDownInASheet(t *testing.T) {
@@ -193,8 +193,8 @@ func TestRemarkFarDownInASheet(t *testing.T) {
 		must(t, book.SetSheetRow("Sheet1", fmt.Sprint("A", i+1), &row))
 	}
 	file := bytesOf(t, book)
-	wantOutcome(t, outcomeOf(records.XLSX, file, records.ReaderOptions{Type: parameter(t, "struct{ N int }")}), `{"N":1} {"N":2} {"N":3} {"N":4}`, `"check" in row 5, column 4`)
-	if _, _, err := read(records.XLSX, file, records.ReaderOptions{Type: parameter(t, "[]string")}); err == nil || !strings.Contains(err.Error(), `row 5 has "check" in column 4`) {
+	wantOutcome(t, outcomeOf(records.XLSX, file, records.ReaderOptions{Type: parameter(t, "struct{ N int }")}), `{"N":1} {"N":2} {"N":3} {"N":4}`, "")
+	if _, _, err := read(records.XLSX, file, records.ReaderOptions{Type: parameter(t, "[]string")}); err == nil || !strings.Contains(err.Error(), "row 5 has 4 columns") {
 		t.Errorf("for a list: %v", err)
 	}
 }

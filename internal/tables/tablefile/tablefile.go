@@ -27,6 +27,8 @@ const (
 // The readers return the records that farm wrote.
 var _, _ records.RecordSource = (*sheet)(nil), (*parquetFile)(nil)
 
+var _ records.MarkingSource = (*sheet)(nil)
+
 var _ records.RuleSource = (*parquetFile)(nil)
 
 var null = records.Cell{Kind: records.NullCell}

@@ -17,8 +17,8 @@ func columnLetters(column int) (letters string) {
 	return letters
 }
 
-// columnOf returns the column, from 1, of a cell's name such as B7 or $B$7.
-func columnOf(name string) (column int, err error) {
+// positionOf returns the column and the row, from 1, of a cell's name such as B7 or $B$7.
+func positionOf(name string) (column, row int, err error) {
 	rest := strings.TrimPrefix(name, "$")
 	for ; rest != "" && column <= records.MaxColumns; rest = rest[1:] {
 		letter := rest[0] &^ ('a' - 'A')
@@ -27,11 +27,11 @@ func columnOf(name string) (column int, err error) {
 		}
 		column = 26*column + int(letter-'A') + 1
 	}
-	row, err := strconv.ParseUint(strings.TrimPrefix(rest, "$"), 10, 32)
-	if err != nil || row == 0 || row > lastRow || column == 0 || column > records.MaxColumns {
-		return 0, fmt.Errorf("%.20q is not the name of a cell", name)
+	n, err := strconv.ParseUint(strings.TrimPrefix(rest, "$"), 10, 32)
+	if err != nil || n == 0 || n > lastRow || column == 0 || column > records.MaxColumns {
+		return 0, 0, fmt.Errorf("%.20q is not the name of a cell", name)
 	}
-	return column, nil
+	return column, int(n), nil
 }
 
 // dateOf returns the date of a day's number.

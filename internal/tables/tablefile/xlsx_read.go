@@ -31,6 +31,11 @@ type workbook struct {
 	outline   outline
 	styles    styleList
 	relations []relation
+
+	names     []string             // of the sheets that farm may read
+	sheets    map[string]*zip.File // by these names
+	shared    sharedTexts
+	maxRecord int
 }
 
 // outline is what the reader needs of the main part of a workbook.
@@ -55,26 +60,44 @@ type relation struct {
 	Target string `xml:"Target,attr"`
 }
 
-// OpenXLSX opens a sheet of a workbook: the one that the options name, or the first visible one.
+// OpenXLSX opens a sheet of a workbook: the one that the options name, or the first visible one. Without
+// a name, the source offers the other visible sheets too.
 func OpenXLSX(file io.ReaderAt, size int64, o records.SourceOptions) (records.Source, error) {
 	b, err := openWorkbook(file, size)
 	if err != nil {
 		return nil, err
 	}
-	s := &sheet{styles: b.styles.cellStyles(), maxRecord: o.MaxRecord, date1904: b.outline.Properties.Date1904, uncalculated: b.outline.Calculation.OnLoad}
-	part, err := b.choose(s, o.Sheet)
-	if err != nil {
+	if err := b.findSheets(o.Sheet); err != nil {
 		return nil, err
 	}
+	b.maxRecord = o.MaxRecord
 	if texts := b.related(func(r relation) bool { return path.Base(r.Type) == "sharedStrings" }); texts != nil {
-		if s.shared, err = readSharedTexts(texts); err != nil {
+		if b.shared, err = readSharedTexts(texts); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.open(part); err != nil {
+	return b.OpenTable(b.names[0])
+}
+
+// choosingSheet is a records.ChoosingSource.
+type choosingSheet struct {
+	*sheet
+	*workbook
+}
+
+// Tables returns the names of the sheets among which farm may choose.
+func (b *workbook) Tables() []string { return b.names }
+
+// OpenTable opens one of these sheets.
+func (b *workbook) OpenTable(name string) (records.Source, error) {
+	s := &sheet{
+		name: name, styles: b.styles.cellStyles(), shared: b.shared, maxRecord: b.maxRecord,
+		date1904: b.outline.Properties.Date1904, uncalculated: b.outline.Calculation.OnLoad,
+	}
+	if err := s.open(b.sheets[name]); err != nil {
 		return nil, err
 	}
-	return s, nil
+	return choosingSheet{s, b}, nil
 }
 
 func openWorkbook(file io.ReaderAt, size int64) (*workbook, error) {
@@ -148,36 +171,33 @@ func (b *workbook) readOutline(main, styles *zip.File) error {
 	return decodePart(styles, &b.styles)
 }
 
-// choose returns the part of the sheet to read, and tells s about it.
-func (b *workbook) choose(s *sheet, wanted string) (*zip.File, error) {
+// findSheets finds the sheet with the wanted name, or all visible ones if that is empty.
+func (b *workbook) findSheets(wanted string) error {
 	byID := map[string]relation{}
 	for _, r := range b.relations {
 		byID[r.ID] = r
 	}
-	var chosen *zip.File
-	var names []string
+	b.sheets = map[string]*zip.File{}
+	var all []string
 	for _, entry := range b.outline.Sheets {
 		r := byID[entry.ID]
-		if path.Base(r.Type) != "worksheet" { // a chart
+		if path.Base(r.Type) != "worksheet" || b.parts[r.Target] == nil { // such as a chart
 			continue
 		}
-		names = append(names, entry.Name)
+		all = append(all, entry.Name)
 		visible := entry.State == "" || entry.State == "visible"
-		if s.name == "" && (wanted == "" && visible || strings.EqualFold(entry.Name, wanted)) {
-			s.name, chosen = entry.Name, b.parts[r.Target]
+		if (wanted == "" && visible) || strings.EqualFold(entry.Name, wanted) {
+			b.names, b.sheets[entry.Name] = append(b.names, entry.Name), b.parts[r.Target]
 		}
 	}
-	list := fmt.Sprintf("%.40q", names[:min(len(names), 20)])
+	list := fmt.Sprintf("%.40q", all[:min(len(all), 20)])
 	switch {
-	case s.name == "" && wanted != "":
-		return nil, fmt.Errorf("has no sheet %q; --sheet accepts %s", wanted, list)
-	case chosen == nil:
-		return nil, fmt.Errorf("has no visible sheet with cells; --sheet accepts %s", list)
-	case wanted == "" && len(names) > 1:
-		s.choice = fmt.Sprintf("farm reads only the sheet %q of these %d: %s (--sheet chooses one)", s.name, len(names), list)
-		s.note(s.choice)
+	case len(b.names) > 0:
+		return nil
+	case wanted != "":
+		return fmt.Errorf("has no sheet %q; --sheet accepts %s", wanted, list)
 	}
-	return chosen, nil
+	return fmt.Errorf("has no visible sheet with cells; --sheet accepts %s", list)
 }
 
 // openPart opens a part of at most limit bytes. The archive's reader fails if a part is larger

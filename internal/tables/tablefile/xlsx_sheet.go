@@ -22,6 +22,7 @@ type partReader struct {
 	part    io.ReadCloser
 	decoder *xml.Decoder
 	left    int // bytes that the current row or text may still have
+	depth   int // number of open elements
 }
 
 func newPartReader(part *zip.File, limit uint64) (*partReader, error) {
@@ -29,9 +30,43 @@ func newPartReader(part *zip.File, limit uint64) (*partReader, error) {
 	if err != nil {
 		return nil, err
 	}
+	return partReaderOf(r), nil
+}
+
+func partReaderOf(r io.ReadCloser) *partReader {
 	p := &partReader{part: r}
 	p.decoder = xml.NewDecoder(p)
-	return p, nil
+	return p
+}
+
+// token returns the next token. It saves the time in which Decoder.Token resolves name spaces.
+func (p *partReader) token() (xml.Token, error) {
+	token, err := p.decoder.RawToken()
+	switch token.(type) {
+	case xml.StartElement:
+		p.depth++
+	case xml.EndElement:
+		p.depth--
+	}
+	if p.depth < 0 || (p.depth > 0 && errors.Is(err, io.EOF)) {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return token, err
+}
+
+// text reads to the end of the current element, and returns all text inside it.
+func (p *partReader) text() (string, error) {
+	var text []byte
+	for depth := p.depth; p.depth >= depth; {
+		token, err := p.token()
+		if err != nil {
+			return "", damaged(err)
+		}
+		if data, ok := token.(xml.CharData); ok {
+			text = append(text, data...)
+		}
+	}
+	return string(text), nil
 }
 
 func (p *partReader) Read(b []byte) (int, error) {
@@ -48,7 +83,7 @@ func (p *partReader) Read(b []byte) (int, error) {
 func (p *partReader) next(names ...string) (xml.StartElement, error) {
 	p.left = maxRowBytes
 	for {
-		token, err := p.decoder.Token()
+		token, err := p.token()
 		if errors.Is(err, io.EOF) {
 			return xml.StartElement{}, io.EOF
 		}
@@ -63,9 +98,10 @@ func (p *partReader) next(names ...string) (xml.StartElement, error) {
 
 // content is what a cell or a shared text holds.
 type content struct {
-	text     string // without phonetic hints
-	hasValue bool   // it has a value, which can be empty
-	formula  bool
+	text       string // without phonetic hints
+	hasValue   bool   // it has a value, which can be empty
+	hasFormula bool
+	formula    string // empty if the cell shares that of an earlier one
 }
 
 // content reads to the end of the current cell or shared text.
@@ -73,16 +109,19 @@ func (p *partReader) content() (c content, err error) {
 	var value []byte
 	inValue := false
 	for depth := 1; depth > 0; {
-		token, err := p.decoder.Token()
+		token, err := p.token()
 		if err != nil {
 			return c, damaged(err)
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
 			if name := t.Name.Local; name == "rPh" || name == "f" || name == "extLst" {
-				c.formula = c.formula || name == "f"
-				if err := p.decoder.Skip(); err != nil {
-					return c, damaged(err)
+				text, err := p.text()
+				if err != nil {
+					return c, err
+				}
+				if name == "f" {
+					c.hasFormula, c.formula = true, text
 				}
 				continue
 			}
@@ -170,9 +209,10 @@ type sheet struct {
 	width  int       // of the widest row so far
 	first  *sheetRow // the first row, until Next returns it
 	header *header   // nil unless farm wrote the sheet
+	merged mergedCells
 	record json.RawMessage
+	marks  records.RowMarks // of the latest row
 	notes  []string
-	choice string // see Choice
 }
 
 // sheetRow is a row of a sheet.
@@ -198,6 +238,9 @@ func (r *sheetRow) pad(n int) {
 
 // open begins to read the sheet, and recognises a header that farm wrote.
 func (s *sheet) open(part *zip.File) (err error) {
+	if s.merged.waiting, err = readMergedRanges(part); err != nil {
+		return err
+	}
 	if s.xml, err = newPartReader(part, MaxSheetBytes); err != nil {
 		return err
 	}
@@ -237,14 +280,14 @@ func (s *sheet) Columns() []string {
 // Layout names the sheet.
 func (s *sheet) Layout() string { return fmt.Sprintf("workbook, sheet %q", s.name) }
 
-// Choice implements records.ChoosingSource.
-func (s *sheet) Choice() string { return s.choice }
-
 // Notes returns the remarks for the user.
 func (s *sheet) Notes() []string { return s.notes }
 
 // Record returns the record that farm wrote into the latest row, or nil.
 func (s *sheet) Record() json.RawMessage { return s.record }
+
+// Marks implements records.MarkingSource.
+func (s *sheet) Marks() records.RowMarks { return s.marks }
 
 // Close ends the reading.
 func (s *sheet) Close() error { return s.xml.part.Close() }
@@ -278,10 +321,7 @@ func (s *sheet) Next() ([]records.Cell, int, error) {
 
 // readRow returns the next row, or io.EOF.
 func (s *sheet) readRow() (r sheetRow, err error) {
-	start, err := s.xml.next("row", "mergeCell")
-	for ; err == nil && start.Name.Local == "mergeCell"; start, err = s.xml.next("row", "mergeCell") {
-		s.note("the sheet has merged cells: only the first cell of each has the value, and the others are empty")
-	}
+	start, err := s.xml.next("row")
 	if err != nil {
 		return r, err
 	}
@@ -293,11 +333,11 @@ func (s *sheet) readRow() (r sheetRow, err error) {
 		return r, damaged(fmt.Errorf("row %d follows row %d", number, s.number))
 	}
 	s.number = number
-	if hidden := attribute(start, "hidden"); hidden == "1" || hidden == "true" {
-		s.note("the sheet has hidden or filtered rows, and farm reads them too")
-	}
+	hidden, level := attribute(start, "hidden"), attribute(start, "outlineLevel")
+	isInGroup := level != "" && level != "0" // a collapsed group only saves space
+	s.marks = records.RowMarks{IsHidden: (hidden == "1" || hidden == "true") && !isInGroup}
 	for column, size := 0, 0; ; {
-		token, err := s.xml.decoder.Token()
+		token, err := s.xml.token()
 		if err != nil {
 			return r, damaged(err)
 		}
@@ -305,10 +345,10 @@ func (s *sheet) readRow() (r sheetRow, err error) {
 		case xml.EndElement:
 			s.width = max(s.width, len(r.cells))
 			r.pad(s.width)
-			return r, nil
+			return r, s.merged.fill(&r, number)
 		case xml.StartElement:
 			if t.Name.Local != "c" {
-				err = damaged(s.xml.decoder.Skip())
+				_, err = s.xml.text()
 			} else if column, err = s.readCell(&r, t, column+1); err == nil && len(r.cells) == column {
 				size += len(r.cells[column-1].Text)
 			}
@@ -327,7 +367,7 @@ func (s *sheet) readRow() (r sheetRow, err error) {
 func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column int, err error) {
 	column = next
 	if name := attribute(start, "r"); name != "" {
-		if column, err = columnOf(name); err != nil {
+		if column, _, err = positionOf(name); err != nil {
 			return 0, damaged(err)
 		}
 	}
@@ -342,19 +382,23 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 	if err != nil {
 		return 0, err
 	}
-	kind, text, formula := attribute(start, "t"), stored.text, stored.formula
+	kind, text, formula := attribute(start, "t"), stored.text, stored.hasFormula
 	// Libraries that cannot calculate store no value, or 0 and the request for a calculation.
 	isEmpty := !stored.hasValue || (text == "" && kind != "str")
 	isPlaceholder := text == "0" && s.uncalculated
 	if formula && (isEmpty || isPlaceholder) {
 		return 0, fmt.Errorf("has a formula without a value in cell %s%d; farm calculates nothing, so open the workbook in a spreadsheet and save it", columnLetters(column), s.number)
 	}
-	if formula && s.uncalculated {
-		s.note("the workbook asks for a new calculation, so the stored values of its formulas may be wrong; open it in a spreadsheet and save it")
+	if formula {
+		s.marks.IsStale = s.uncalculated
+		s.marks.IsTotal = s.marks.IsTotal || isTotal(stored.formula, column, s.number)
 	}
 	c, err := s.cellOf(kind, text, style)
 	if err != nil {
 		return 0, damaged(fmt.Errorf("row %d, column %d: %w", s.number, column, err))
+	}
+	if style.mark.duration {
+		c = writtenDuration(c)
 	}
 	if c.Kind != records.NullCell || style.mark != (mark{}) {
 		r.pad(column - 1)
@@ -363,6 +407,18 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 		r.plain++
 	}
 	return column, nil
+}
+
+// writtenDuration returns the nanoseconds of a cell into which farm has written a duration. A plain number there
+// comes from the user, so it becomes a text, which lacks a unit.
+func writtenDuration(c records.Cell) records.Cell {
+	if c.Kind == records.NumberCell && c.Text != "0" {
+		return records.Cell{Text: c.Text}
+	}
+	if d, err := time.ParseDuration(c.Text); err == nil {
+		return durationCell(int64(d), time.Nanosecond)
+	}
+	return c
 }
 
 // cellOf returns the cell for a stored value of the given kind.

@@ -14,6 +14,8 @@ type mark struct {
 	header bool
 	shape  records.Shape // of the record in this row
 	json   bool          // a text is JSON, and an empty cell is absent from its record
+
+	duration bool // a text such as 1m30s stands for its nanoseconds
 }
 
 // namedStyle is a style of farm's workbooks. Its name is part of the file format.
@@ -32,6 +34,9 @@ var namedStyles = []namedStyle{
 	{"farm value", mark{shape: records.ValueShape}},
 	{"farm value JSON", mark{shape: records.ValueShape, json: true}},
 	{"farm null", mark{shape: records.NullShape, json: true}},
+	{"farm duration", mark{duration: true}},
+	{"farm list duration", mark{shape: records.ListShape, duration: true}},
+	{"farm value duration", mark{shape: records.ValueShape, duration: true}},
 }
 
 // style returns the number of the style for a mark.

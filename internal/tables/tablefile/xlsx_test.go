@@ -103,19 +103,20 @@ func TestWorkbookOfAnotherProgram(t *testing.T) {
 		must(t, err, book.SetCellStyle("Sheet1", cell, cell, style))
 	}
 	file := bytesOf(t, book)
-	got, notes, err := read(records.XLSX, file, records.ReaderOptions{})
+	if _, _, err := read(records.XLSX, file, records.ReaderOptions{Sheet: "Sheet1"}); err == nil || !strings.Contains(err.Error(), "hidden=keep") {
+		t.Errorf("a hidden row: %v", err)
+	}
+	rules, err := records.ParseRowRules([]string{"hidden=keep"})
+	must(t, err)
+	first := records.ReaderOptions{Sheet: "Sheet1", Rows: rules}
+	got, _, err := read(records.XLSX, file, first)
 	const want = `{"id":"007","share":0.125,"paid":true,"day":"2024-01-31","at":"2024-01-31T18:00:01","took":"36:00:00"}` + "\n" +
 		`{"id":7,"share":null,"paid":false,"day":"1900-01-01","at":null,"took":null}` + "\n"
 	if got != want || err != nil {
 		t.Errorf("%s%v", got, err)
 	}
-	for _, word := range []string{`"Q2"`, "title", "merged", "hidden"} {
-		if !strings.Contains(notes, word) {
-			t.Errorf("no note has %s: %s", word, notes)
-		}
-	}
 	day := &records.Type{Kind: records.Struct, Fields: []records.Field{{Name: "day", Type: &records.Type{Kind: records.Time}}}}
-	if got, _, err := read(records.XLSX, file, records.ReaderOptions{Type: day}); !strings.HasPrefix(got, `{"day":"2024-01-31T00:00:00Z"}`) {
+	if got, _, err := read(records.XLSX, file, records.ReaderOptions{Type: day, Rows: rules}); !strings.HasPrefix(got, `{"day":"2024-01-31T00:00:00Z"}`) {
 		t.Errorf("as time.Time: %s%v", got, err)
 	}
 	if got, notes, err := read(records.XLSX, file, records.ReaderOptions{Sheet: "q2"}); got != `{"n":2}`+"\n" || notes != "" || err != nil {
@@ -126,7 +127,7 @@ func TestWorkbookOfAnotherProgram(t *testing.T) {
 	}
 	old := true
 	must(t, book.SetWorkbookProps(&excelize.WorkbookPropsOptions{Date1904: &old}))
-	if got, _, err := read(records.XLSX, bytesOf(t, book), records.ReaderOptions{}); !strings.Contains(got, `"day":"2028-02-01"`) {
+	if got, _, err := read(records.XLSX, bytesOf(t, book), first); !strings.Contains(got, `"day":"2028-02-01"`) {
 		t.Errorf("with the epoch 1904: %s%v", got, err)
 	}
 }
@@ -216,13 +217,13 @@ func TestColumnsAndDatesAgreeWithAnotherLibrary(t *testing.T) {
 	for column := 1; column <= records.MaxColumns; column++ {
 		want, err := excelize.ColumnNumberToName(column)
 		must(t, err)
-		if back, err := columnOf(want + "7"); columnLetters(column) != want || back != column {
+		if back, _, err := positionOf(want + "7"); columnLetters(column) != want || back != column {
 			t.Fatalf("column %d is %s, want %s, which is column %d: %v", column, columnLetters(column), want, back, err)
 		}
 	}
 	for _, name := range []string{"$b$7", "b1048576", "", "B", "7", "B0", "B-1", "B7x", "B1048577", "XFE1", "Ä1", "[1", strings.Repeat("Z", 40) + "1"} {
 		want, _, wantErr := excelize.CellNameToCoordinates(name)
-		if got, err := columnOf(name); (err == nil) != (wantErr == nil) || err == nil && got != want {
+		if got, _, err := positionOf(name); (err == nil) != (wantErr == nil) || (err == nil && got != want) {
 			t.Errorf("%q is in column %d (%v), want %d (%v)", name, got, err, want, wantErr)
 		}
 	}
@@ -252,12 +253,11 @@ func TestRefusalNamesTheOtherSheets(t *testing.T) {
 		book.SetCellValue("Data", "A1", "n"), book.SetCellValue("Data", "A2", 7))
 	number := &records.Type{Kind: records.Integer, Name: "int"}
 	row := &records.Type{Kind: records.Struct, Name: "Row", Fields: []records.Field{{Name: "N", Type: number}}}
-	for _, typ := range []*records.Type{number, row} {
-		for sheet, hasHint := range map[string]bool{"": true, "Sheet1": false} {
-			_, _, err := read(records.XLSX, bytesOf(t, book), records.ReaderOptions{Type: typ, Sheet: sheet})
-			if err == nil || strings.Contains(err.Error(), `["Sheet1" "Data"] (--sheet chooses one)`) != hasHint {
-				t.Errorf("%s from the sheet %q: %v", typ.Name, sheet, err)
-			}
-		}
+	if got, _, err := read(records.XLSX, bytesOf(t, book), records.ReaderOptions{Type: row}); got != `{"N":7}`+"\n" {
+		t.Errorf("the sheet with the column: %s%v", got, err)
+	}
+	_, _, err = read(records.XLSX, bytesOf(t, book), records.ReaderOptions{Type: number})
+	if err == nil || !strings.Contains(err.Error(), `--sheet chooses one of "Sheet1", "Data"`) {
+		t.Errorf("for a number: %v", err)
 	}
 }

@@ -203,6 +203,9 @@ func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int)
 	if s := w.table.Schema(column); s != nil && s.Printed && isPrintedNumber(c) {
 		return w.printedCell(column, c, mark{shape: r.Shape})
 	}
+	if text, ok := w.table.Schema(column).WithUnit(c); ok {
+		return text, mark{shape: r.Shape, duration: true}.style()
+	}
 	if c.Kind == records.TextCell && w.declares(column, records.Time) {
 		if days, ok := w.daysOf(column, c.Text); ok {
 			return numberCell(days), mark{shape: r.Shape}.styleIn(timeFormat)

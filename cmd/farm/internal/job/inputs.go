@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"os"
 	"path/filepath"
@@ -43,12 +44,12 @@ func (in *inputs) flags() []cli.Flag {
 // read reads the flags that describe the inputs.
 func (in *inputs) read(verb string, c *cli.Context) error {
 	in.MaxRecord, in.Paths = maxLine, c.StringSlice("in")
-	in.NamesMisfit = verb == "map" // a command reads any input
+	in.FailsUnfit = c.Int("max-failures") != 0
 	in.named = len(in.Paths) > 0 || in.sweep.given()
 	if !in.named {
 		in.Paths = []string{records.Stdin}
 	}
-	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "no-quotes", "keep-spaces"} {
+	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "rows", "no-quotes", "keep-spaces"} {
 		if c.IsSet(flag) && in.sweep.given() {
 			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, in.sweep.flag())
 		}
@@ -65,7 +66,7 @@ func (in *inputs) open(ctx context.Context) (datafile.Inputs, error) {
 	case in.once:
 		return datafile.Inputs{Lines: tasks.Values([]any{nil}), Total: 1}, nil
 	case in.sweep.given():
-		return in.sweep.open(in.Streams, in.Type, in.Missing)
+		return in.sweep.open(in.Streams, &in.ReaderOptions)
 	}
 	return in.OpenInputs(ctx)
 }
@@ -88,14 +89,17 @@ func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	}
 }
 
-// checkAll checks inputs that can be read twice.
-func checkAll(ctx context.Context, all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) error {
+// checkAll checks inputs that can be read twice. An error names the file and the line of its input.
+func (in *inputs) checkAll(ctx context.Context, all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) error {
 	position := int64(0)
 	for input, err := range all {
 		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}
 		if err := check(position, input); err != nil {
+			if place := in.Locate(position); place != "" {
+				return fmt.Errorf("%w (%s)", err, place)
+			}
 			return err
 		}
 		position++

@@ -31,6 +31,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
+	defer o.rows.close()
 	if err := o.addFiles(in); err != nil {
 		return err
 	}

@@ -134,11 +134,15 @@ func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 		o.parameters = t.Names()
 	}
 	in, err := o.inputs.open(ctx)
+	if err == nil && o.inputs.KeepAll && o.parameters != nil {
+		o.rows = &wholeRows{parameters: o.parameters}
+		in.Lines = o.rows.arguments(in.Lines)
+	}
 	if err != nil || o.checkInput == nil {
 		return in, err
 	}
 	if in.Total > 0 {
-		return in, checkAll(ctx, in.Lines, o.checkInput)
+		return in, o.inputs.checkAll(ctx, in.Lines, o.checkInput)
 	}
 	in.Lines, err = checkFirst(in.Lines, o.checkInput)
 	return in, err

@@ -103,6 +103,9 @@ func (r *resultFile) add(o tasks.InputResult) (err error) {
 	case r.plain:
 		return nil
 	case r.withInputs:
+		if o.Input, err = r.rows.inputOf(o); err != nil {
+			return err
+		}
 		o.Input = records.NameArguments(o.Input, r.parameters)
 		if r.beside != nil {
 			return r.beside.Add(o.Input, o.Value, failureText(o.Error))

@@ -29,11 +29,12 @@ type outOptions struct {
 	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 
 	withInputs   bool
-	parameters   []string // names of the function's parameters, if it has several
-	outDir       string   // folder for the files that the inputs create; "" if they are not written
-	mayBeJoined  bool     // the job is a program, whose calls can submit further tasks
-	wantsNoFiles bool     // the user has said so, and needs no warning of discarded files
-	stderr       bool     // print the standard error of each task
+	parameters   []string   // names of the function's parameters, if it has several
+	rows         *wholeRows // nil unless the inputs of such a function can have further columns
+	outDir       string     // folder for the files that the inputs create; "" if they are not written
+	mayBeJoined  bool       // the job is a program, whose calls can submit further tasks
+	wantsNoFiles bool       // the user has said so, and needs no warning of discarded files
+	stderr       bool       // print the standard error of each task
 }
 
 // resultOptions returns what the outcomes must have for o.
@@ -220,9 +221,6 @@ func (r *resultFile) writeTable() (notes []string, err error) {
 		return nil, nil
 	}
 	notes, err = r.file.WriteTable(r.table, r.rawCSV)
-	if note := r.file.TypeNote(r.table); note != "" {
-		notes = append(notes, note)
-	}
 	return append(notes, r.zeros.Notes()...), err
 }
 

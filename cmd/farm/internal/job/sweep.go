@@ -62,13 +62,11 @@ func (s *sweep) flag() string {
 }
 
 // open checks the values against the type of the inputs, which can be nil, and finds the files.
-func (s *sweep) open(streams *console.Streams, t *records.Type, missing []string) (in datafile.Inputs, err error) {
+func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in datafile.Inputs, err error) {
+	t := o.Type
 	var names []string
 	for _, a := range s.axes {
 		names = append(names, a.Name)
-		for _, note := range a.Notes {
-			streams.Message("--grid: %s", note)
-		}
 	}
 	axes := s.axes
 	if len(s.patterns) > 0 {
@@ -95,17 +93,15 @@ func (s *sweep) open(streams *console.Streams, t *records.Type, missing []string
 			return in, cmdline.UsageErrorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
 		}
 	}
-	g, err := grid.New(axes, grid.Options{Type: t, AsText: s.asText, Missing: missing})
+	g, err := grid.New(axes, grid.Options{Type: t, AsText: s.asText, Missing: o.Missing, DurationUnit: o.DurationUnit})
 	if errors.Is(err, records.ErrLimit) {
 		return in, refusedIfLimit(err)
 	}
+	if err == nil {
+		err = t.RequireValues(names, o.Zero)
+	}
 	if err != nil {
 		return in, cmdline.UsageErrorf("%s: %v", s.flag(), err)
-	}
-	if t != nil {
-		for _, f := range t.Unfilled(names) {
-			streams.Message("%s gives no value to the field %s, so it is zero", s.flag(), f.Name)
-		}
 	}
 	if len(s.patterns) > 0 {
 		s.filesOf = func(input json.RawMessage) ([]string, error) {

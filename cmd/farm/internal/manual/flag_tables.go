@@ -31,7 +31,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{singleTasks, "Duplicates", "id resume unique unique-while"},
 	{allWork, "Placement", "addr ssh slurm allocations own-allocation jobs speculate chunk cpus memory resource label duration use no-sandbox"},
 	{allWork, "Queues", "queue key priority wait-for-room"},
-	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal dates header missing no-quotes keep-spaces strict"},
+	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal dates duration-unit header rows missing zero no-quotes keep-spaces strict"},
 
 	{"exec", "What to run", "engine"},
 	{"exec", "Starting and waiting", "messages rounds store-every detach delay id resume"},

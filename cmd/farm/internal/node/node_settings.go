@@ -16,7 +16,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/base/sys/pipefile"
-	"farm/internal/tables/records"
+	"farm/internal/tables/scan"
 )
 
 // settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker". FARM_
@@ -128,7 +128,7 @@ func readSettingsFile(path string) (table map[string]any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = toml.NewDecoder(records.FromUTF16(bytes.NewReader(b))).Decode(&table)
+	_, err = toml.NewDecoder(scan.FromUTF16(bytes.NewReader(b))).Decode(&table)
 	return table, err
 }
 

@@ -35,7 +35,7 @@ func (a *actions) scatterCommand() *cli.Command {
 			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
 			return a.withVariable(c, &o, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
 				o.Type, o.GoValues = datafile.ElementType(typ), true
-				o.NamesMisfit, o.SetsPrivate = true, true
+				o.SetsPrivate = true
 				if o.Preview {
 					return o.RunPreview(c.Context)
 				}

@@ -55,14 +55,15 @@ func (a *actions) setCommand() *cli.Command {
 				})
 			}
 			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
+				isPiped := !c.IsSet("in") && args[2] == records.Stdin
 				value.ReadAs(typ)
+				value.Partial = value.Partial || (isPiped && datafile.ElementType(typ) == nil) // like an argument, unless it can be records
 				if value.Preview {
 					return value.RunPreview(c.Context)
 				}
 				if err := value.ReadFiles(c.Context); err != nil {
 					return err
 				}
-				isPiped := !c.IsSet("in") && args[2] == records.Stdin
 				isData := c.IsSet("in") || (isPiped && value.HasRecords)
 				err := a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value, isData)
 				if isPiped && !isData && !value.Strict && errors.Is(err, tasks.ErrInvalid) {

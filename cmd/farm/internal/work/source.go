@@ -22,7 +22,7 @@ import (
 	"farm/internal/nsimport"
 	"farm/internal/run/jobcode"
 	"farm/internal/run/program/gobuild"
-	"farm/internal/tables/records"
+	"farm/internal/tables/scan"
 	"farm/internal/work/finding"
 	"farm/namespace"
 	"farm/tasks"
@@ -49,7 +49,7 @@ func ReadSource(streams *console.Streams, path string) (Source, error) {
 	} else if streams.InTerm {
 		streams.Message("reading Go from the terminal; Ctrl-D ends it")
 	}
-	b, err := io.ReadAll(io.LimitReader(records.FromUTF16(in), assist.MaxSource+1))
+	b, err := io.ReadAll(io.LimitReader(scan.FromUTF16(in), assist.MaxSource+1))
 	if err != nil {
 		return Source{}, fmt.Errorf("read %s: %w", name, err)
 	}

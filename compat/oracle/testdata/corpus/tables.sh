@@ -49,8 +49,8 @@ echo 1 | farm map --call Timed f.go
 cat >f.go <<'GO'
 type Trip struct {
 	City        string
-	Price       float64
-	DurationMin int
+	Price       *float64
+	DurationMin *int
 }
 
 func Typed(t Trip) Trip { return t }

@@ -18,8 +18,10 @@ import (
 
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/usage"
+	"farm/internal/tables/codecs"
 	"farm/internal/tables/glob"
 	"farm/internal/tables/records"
+	"farm/internal/tables/scan"
 	"farm/internal/tables/tablefile"
 	"farm/tasks"
 )
@@ -337,16 +339,16 @@ func CheckJSON(text string) error {
 	if !strings.ContainsAny(text[:min(1, len(text))], `{["`) {
 		return usage.Errorf("%s is not JSON (text needs double quotes: '\"text\"')", console.QuoteStart(text))
 	}
-	r, err := records.NewReader(strings.NewReader(text), records.Stdin, records.ReaderOptions{Format: records.Lines, MaxRecord: len(text)})
+	if json.Valid(scan.WithoutPythonWords([]byte(text))) {
+		return usage.Errorf(`%s is not JSON: write "NaN", "+Inf" or "-Inf" in double quotes`, console.QuoteStart(text))
+	}
+	o := records.ReaderOptions{Format: records.Lines, Codecs: codecs.All{}, MaxRecord: 2 * len(text)}
+	r, err := records.NewReader(strings.NewReader(text), records.Stdin, o)
 	for err == nil {
 		_, err = r.Next()
 	}
-	var wrong *records.FileError
-	if errors.As(err, &wrong) {
+	if wrong, ok := errors.AsType[*records.FileError](err); ok {
 		return usage.Errorf("the value %v", wrong.Err)
-	}
-	if len(r.Notes()) > 0 {
-		return usage.Errorf(`%s is not JSON: write "NaN", "+Inf" or "-Inf" in double quotes`, console.QuoteStart(text))
 	}
 	return usage.Errorf("%s has more than one JSON value", console.QuoteStart(text))
 }

@@ -87,7 +87,8 @@ func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err 
 		return changeNotes(changes, "milliseconds"), err
 	default:
 		n, err := t.WriteText(o, o.content.Format, rawCSV)
-		return countNote(nil, n, "text", "farm put ' before %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged"), err
+		return countNote(nil, n, "text", "farm put ' into %s that a spreadsheet would evaluate as a formula, and removes it when it reads the file; "+
+			"for other programs, --raw-csv and .xlsx keep texts unchanged"), err
 	}
 }
 
@@ -120,41 +121,6 @@ func printedNote(p *tablefile.PrintedType) string {
 		return fmt.Sprintf("the column %q holds numbers, because every output is a number; with other outputs it would hold text", p.Column)
 	}
 	return fmt.Sprintf("the column %q holds text and no numbers, because only text keeps the output %.40q as it is", p.Column, p.Text)
-}
-
-// TypeNote names the columns whose values are text in JSON, but have a type of their own in the file. It returns ""
-// if there are none.
-func (o *Output) TypeNote(t *records.Table) string {
-	var names []string
-	for i, name := range t.Columns() {
-		s := t.Schema(i)
-		if _, spread := t.Spreading(i); spread {
-			s = s.Elem
-		}
-		if s != nil && hasOwnType(s, o.content.Format) {
-			names = append(names, strconv.Quote(name))
-		}
-	}
-	if len(names) == 0 || t.Len() == 0 {
-		return ""
-	}
-	const mostNames = 5
-	if len(names) > mostNames {
-		names = append(names[:mostNames], "…")
-	}
-	return fmt.Sprintf("the values in %s have the types of the format, and are not written as in JSON; .jsonl and .csv keep that form", strings.Join(names, ", "))
-}
-
-// hasOwnType reports whether a format stores the values of a schema in another form than their JSON.
-func hasOwnType(s *records.Schema, f records.Format) bool {
-	switch f {
-	case records.XLSX:
-		return s.Kind == records.Time
-	case records.Parquet:
-		return s.Kind == records.Time || s.Kind == records.Bytes || s.Duration || s.Elem != nil || len(s.Fields) > 0
-	default:
-		return false
-	}
 }
 
 // countNote appends a note about n things, unless there are none.

@@ -13,18 +13,21 @@ import (
 // Settings describe data files in the words of the user. docs/files.md explains them. With the zero value, a
 // Reader detects everything.
 type Settings struct {
-	Format     string
-	Sheet      string
-	Encoding   string
-	Separator  string // one character, or "tab"
-	Decimal    string // "." or ","
-	Dates      string // "day-first" or "month-first"
-	Header     string // the number of a line, or "none"
-	Missing    []string
-	NoQuotes   bool
-	KeepSpaces bool
-	Preview    bool
-	Strict     bool
+	Format       string
+	Sheet        string
+	Encoding     string
+	Separator    string // one character, or "tab"
+	Decimal      string // "." or ","
+	Dates        string // "day-first" or "month-first"
+	DurationUnit string // such as "s"
+	Header       string // the number of a line, or "none"
+	Missing      []string
+	Zero         []string // names of fields
+	Rows         []string // such as "totals=skip"
+	NoQuotes     bool
+	KeepSpaces   bool
+	Preview      bool
+	Strict       bool
 }
 
 // Configure checks the settings and applies them. Its errors begin with the name of the command or magic.
@@ -44,7 +47,7 @@ func (o *Reader) Configure(verb string, settings Settings) error {
 			s = "\t"
 		}
 		r, n := utf8.DecodeRuneInString(s)
-		if n != len(s) || strings.ContainsRune("\"\r\n", r) {
+		if n != len(s) || strings.ContainsRune("\"\r\n\x00\uFFFD", r) {
 			return usage.Errorf("%s: --separator %q is neither a single character nor tab", verb, s)
 		}
 		o.Separator = r
@@ -58,6 +61,13 @@ func (o *Reader) Configure(verb string, settings Settings) error {
 	}
 	var err error
 	if o.Dates, err = records.ParseDateOrder(settings.Dates); err != nil {
+		return usage.Errorf("%s: %v", verb, err)
+	}
+	o.Zero = settings.Zero
+	if o.Rows, err = records.ParseRowRules(settings.Rows); err != nil {
+		return usage.Errorf("%s: %v", verb, err)
+	}
+	if o.DurationUnit, err = records.ParseDurationUnit(settings.DurationUnit); err != nil {
 		return usage.Errorf("%s: %v", verb, err)
 	}
 	switch s := settings.Header; s {

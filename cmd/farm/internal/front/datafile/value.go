@@ -40,7 +40,8 @@ func NewValue(streams *console.Streams, paths []string) *Value {
 // UseArgument makes a JSON value from the command line the input. The flags for formats and encodings do not apply to it.
 func (v *Value) UseArgument(text string) {
 	v.Streams.In = strings.NewReader(text)
-	v.Paths, v.Format, v.Encoding, v.isArgument = []string{records.Stdin}, records.Lines, "", true
+	v.Paths, v.Format, v.Encoding = []string{records.Stdin}, records.Lines, ""
+	v.isArgument, v.Partial = true, true
 }
 
 // ReadAs prepares the reading of the files for a variable of a type, which may be nil.
@@ -49,7 +50,6 @@ func (v *Value) ReadAs(variable *records.Type) {
 		v.JSONType, v.Type = variable, ElementType(variable)
 		return
 	}
-	v.NamesMisfit = true
 	v.isList, v.Type = v.HoldsList(), ElementType(variable)
 	if variable != nil && variable.Kind == records.Map {
 		v.mapType = variable

@@ -9,27 +9,20 @@ import (
 )
 
 func TestValueNamesTheLineThatDoesNotFit(t *testing.T) {
-	var said strings.Builder
-	streams := &console.Streams{In: strings.NewReader("1\n\n\"2\"\n\"n/a\"\n"), Err: &said}
-	v := NewValue(streams, []string{records.Stdin})
-	v.Format = records.Lines
-	v.ReadAs(&records.Type{Kind: records.List, Elem: &records.Type{Kind: records.Integer, Name: "int"}})
-	err := v.ReadFiles(t.Context())
-	if err != nil || !strings.Contains(said.String(), `line 4 has "n/a", which does not fit int`) {
-		t.Errorf("the reader says %q, with the error %v", &said, err)
-	}
-}
-
-func TestPlaceholderNamesTheFlagForMissingValues(t *testing.T) {
-	var said strings.Builder
-	streams := &console.Streams{In: strings.NewReader(`{"temp_c":1}` + "\n" + `{"temp_c":"n/a"}`), Err: &said}
-	v := NewValue(streams, []string{records.Stdin})
-	v.Format = records.Lines
-	field := records.Field{Name: "TempC", Type: &records.Type{Kind: records.Float, Name: "float64"}}
-	v.ReadAs(&records.Type{Kind: records.List, Elem: &records.Type{Kind: records.Struct, Name: "Row", Fields: []records.Field{field}}})
-	err := v.ReadFiles(t.Context())
-	first, _, _ := strings.Cut(said.String(), "\n")
-	if err != nil || !strings.HasSuffix(first, `add --missing "n/a" and use *float64`) {
-		t.Errorf("the reader says %q, with the error %v", &said, err)
+	numbers := &records.Type{Kind: records.List, Elem: &records.Type{Kind: records.Integer, Name: "int"}}
+	for text, want := range map[string]string{
+		"1\n\n\"2\"\n\"n/a\"\n": `line 4 cannot be read: "n/a" is not a number, which int needs; --missing "n/a"`,
+		"1\nnull\n":             "line 2 is null",
+		"null\n1\n":             "line 1 is null",
+		"[1,null]":              `line 1 has null at "[1]"`,
+	} {
+		v := NewValue(&console.Streams{In: strings.NewReader(text)}, []string{records.Stdin})
+		if err := v.Configure("set", Settings{}); err != nil {
+			t.Fatal(err)
+		}
+		v.ReadAs(numbers)
+		if err := v.ReadFiles(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", text, err, want)
+		}
 	}
 }

@@ -20,34 +20,34 @@ func (x trial) withRecords() generatedJob {
 	j := x.generate()
 	j.mistake = strings.NewReplacer("func F(n int) int {", "type Line struct{ ID, UnitPrice int }\nfunc F(l Line) int {\nn := l.UnitPrice")
 	forms := []string{`{"id":1,"unit_price":%d}`, `{"id":"2","Unit Price":"%d"}`, `{"ID":3,"unitPrice":%d.0}`, `{"ID":4,"UnitPrice":%d}`}
-	j.records = []any{json.RawMessage(fmt.Sprintf(`{"unit_price":%d}`, j.numbers[0]))}
+	j.records = []any{json.RawMessage(fmt.Sprintf(`{"id":0,"unit_price":%d}`, j.numbers[0]))}
 	for _, n := range j.numbers[1:] {
 		j.records = append(j.records, json.RawMessage(fmt.Sprintf(forms[x.random.IntN(len(forms))], n)))
 	}
 	return j
 }
 
-// The same records give the same total and the same warning everywhere, and each way continues the job of another one.
+// The same records give the same total everywhere, and each way continues the job of another one. A key that a record
+// lacks stops the command, and gets a warning in Go.
 func (x trial) sameRecords() {
-	const warning = `has no key "ID"`
 	j := x.withRecords()
 	for i, w := range ways {
 		j = x.named(j)
-		e := w.run(x, j)
-		x.wantTotal(j, e)
-		if strings.Count(e.said, warning) != 1 {
-			x.t.Errorf("%s says %q", w.name, e.said)
-		}
+		x.wantTotal(j, w.run(x, j))
 		x.wantTotal(j, ways[(i+1)%len(ways)].run(x, j))
 	}
 
-	j = x.named(j)
-	unverified := x.libraryRun(j)
+	partial := x.named(j)
+	partial.records = append([]any{json.RawMessage(fmt.Sprintf(`{"unit_price":%d}`, j.numbers[0]))}, j.records[1:]...)
+	if _, said, ok := x.mapCommand(partial); ok || !strings.Contains(said, "--zero ID") {
+		x.t.Errorf("the command says %q", said)
+	}
+	unverified := x.libraryRun(partial)
 	must(unverified.Submit(x.t.Context()))(x.t)
 	must(unverified.Fold(x.t.Context()))(x.t)
-	x.wantVariable(j)
+	x.wantVariable(partial)
 	doubts := unverified.Doubts()
-	if len(doubts) != 1 || !strings.Contains(doubts[0], "input 0 "+warning) {
+	if len(doubts) != 1 || !strings.Contains(doubts[0], `input 0 has no key "ID"`) {
 		x.t.Errorf("without Verify, the doubts are %q", doubts)
 	}
 
@@ -68,7 +68,7 @@ func (x trial) unfitInput() {
 	if found := must(x.libraryRun(j).Verify(x.t.Context()))(x.t); len(found) != 1 || found[0].Code != finding.UnfitInput {
 		x.t.Errorf("Verify finds %v", found)
 	}
-	if _, said, _ := x.mapCommand(j, "--preview"); !strings.Contains(said, `line 3 has "x", `+warning) {
+	if _, said, _ := x.mapCommand(j, "--preview"); !strings.Contains(said, `line 3 cannot be read: "x"`) {
 		x.t.Errorf("the command says %q", said)
 	}
 	job := fmt.Sprintf(`"id":%q,"call":"F","inputs":[1,2,"x"]`, j.id)

@@ -44,7 +44,7 @@ func TestLoadInfersAType(t *testing.T) {
 	c.write("bad.csv", "a,b\n\"1,234\",x\n")
 	c.run("%load unsure bad.csv", "A string", "--decimal")
 	c.write("cut.csv", "a,b\n1,2\n3")
-	c.fails("%load other cut.csv", "may be incomplete")
+	c.fails("%load other cut.csv", "short=keep")
 	c.fails("other", "undefined: other")
 }
 
@@ -71,7 +71,7 @@ items := []Item{{5, "250.0", "2024-01-31", []byte{0xff, 0}, []float64{1}, nil}, 
 %save items items.parquet
 %save items items.xlsx`)
 	c.run("%load rows items.parquet", "Price float64", "Code  string", "Day   time.Time", "Raw   []byte", "Sizes []float64", "None  *int",
-		`column "Code", the file stores values such as "250.0" as text, and numbers would lose`, `column "Day", the file stores`)
+		`column "Code", the file stores numbers such as "250.0" as text`)
 	c.shows(`rows[0].Price/2 == 2.5 && rows[1].Code == "250.00" && string(rows[0].Raw) == "\xff\x00"`, "true")
 	c.run("%load rows items.xlsx\nrows[1].Code", `"250.00"`)
 }
@@ -88,20 +88,31 @@ func TestLoadKeepsStoredValuesOrNamesTheirColumn(t *testing.T) {
 	c.shows("var kept []struct{ Note *string }\n%load kept items.parquet\nkept[0].Note == nil && *kept[1].Note == ``", "true")
 }
 
-// Notebooks of releases rely on these types, which lose nothing.
-func TestLoadKeepsTheTypesOfReleases(t *testing.T) {
+func TestLoadKeepsCodesAsText(t *testing.T) {
 	tier.Nightly(t)
 	c := open(t)
-	c.run(`import "time"
-items := []struct{ N, Price, Day, Choices, US string }{{"12", "1.50", "2024-01-31", "2,3", "2/4/2012"}, {"7", "2.25", "2024-02-01", "1", "4/13/2012"}}`)
-	for _, file := range []string{"a.parquet", "a.xlsx", "a.csv"} {
-		c.run("%save items " + file)
-		c.run("%load rows "+file, "Choices string", "--dates month-first reads")
-		c.shows(`day, _ := time.Parse("1/2/2006", rows[0].US)
-rows[0].N+1 == 13 && rows[0].Price*2 == 3 && rows[0].Day.Day() == 31 && day.Day() == 4`, "true")
+	c.run(`items := []struct{ N, Version, Choices, US string }{{"12", "3.1", "2,3", "2/4/2012"}, {"7", "3.10", "1", "4/13/2012"}}`)
+	for file, n := range map[string]string{"a.parquet": `"12"`, "a.xlsx": `"12"`, "a.csv": "12"} {
+		name := strings.TrimPrefix(file, "a.")
+		c.run(fmt.Sprintf("%%save items %s\n%%load %s %[1]s\nrow := %[2]s[0]", file, name))
+		c.shows(`row.N == `+n+` && row.Version == "3.1" && row.Choices == "2,3" && row.US.Day() == 4`, "true")
 	}
-	c.run("%load rows a.xlsx", `columns "N", "Price", "Day", the file stores values such as "12" as text, and farm converts them`)
-	c.shows("var dates []struct{ US time.Time }\n%load dates a.csv\ndates[0].US.Day()", "4")
+}
+
+func TestLoadKeepsTheEarlierTypes(t *testing.T) {
+	tier.Nightly(t)
+	c := open(t)
+	c.write("jan.csv", "zip,price,at\n01067,2.5,2024-01-31\n01069,,2024-01-31\n")
+	c.write("feb.csv", "zip,price,at\n10115,3,2024-02-29\n")
+	c.write("none.csv", "zip,price,at\n")
+	c.run("%load s jan.csv\n%load s none.csv")
+	c.run("%load s feb.csv", `column "zip", the values stay text`)
+	c.shows(`s[0].Zip == "10115" && *s[0].Price/2 == 1.5`, "true")
+	c.write("jan.txt", "2.5\n1\n")
+	c.write("feb.txt", "5\n1\n")
+	c.run("%load xs jan.txt\n%load xs feb.txt")
+	c.shows("xs[0] / 2", "2.5")
+	c.run("%load ns feb.txt\n%load ns jan.txt", "ns has changed from []int to []float64")
 }
 
 func TestLoadWithAnOrderOfDates(t *testing.T) {
@@ -124,7 +135,8 @@ func TestLoadReadsJSONAsMapDoes(t *testing.T) {
 	c.write("gaps.jsonl", `{"a":-999,"b":"NA","c":"NA"} {"a":1,"b":2.5,"c":"x"}`)
 	c.run("%load --missing -999 --missing NA gaps gaps.jsonl", "A *int", "B *float64", "C string")
 	c.shows(`gaps[0].A == nil && gaps[0].B == nil && gaps[0].C == "NA" && *gaps[1].B == 2.5`, "true")
-	c.run("import \"time\"\nvar rows []struct{ Temp float64; At time.Time }\n%load rows lines.json\nrows[1].At.Day()", `line 2 has null at "temp"`, "31")
+	c.run("import \"time\"\nvar rows []struct{ Temp float64; At time.Time }\n%load --zero temp rows lines.json\nrows[1].At.Day()", "31")
+	c.fails("%load rows lines.json", `line 2 has null at "temp"`)
 }
 
 // The oracle is Go's assignment: slices and elements keep the old rows, and pointers and closures follow the variable.
@@ -199,7 +211,7 @@ func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
 	c := open(t)
 	c.write("jan.csv", "Price\n2.5\n")
 	c.write("feb.csv", "Price\n5\n")
-	const half, change = "%load s feb.csv\ns[0].Price / 2", `the column "Price" has changed from float64 to int`
+	const half, inferred = "%load s feb.csv\ns[0].Price / 2", "var s []sRow" // %load prints only a type that it infers
 	for _, declaration := range []string{"type sRow struct { Price float64 }", "var s []sRow", "s := []sRow{}"} {
 		c.run("%reset\n%load s jan.csv")
 		c.run(declaration)
@@ -213,21 +225,16 @@ func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
 	c.shows(half, "2.5")
 	c.run("%undo")
 	c.run("%undo") // the declaration
-	c.run(half, change)
+	c.run(half, inferred)
 
 	// The type that %undo brings back is an inferred one, and a cell that only uses it declares nothing.
 	c.run("%undo")
 	c.run("s := s[:1]\nfunc f() { var s []sRow; _ = s }")
 	c.fails("var s []sRow\npanic(1)")
-	c.run(half, change)
+	c.run(half, inferred)
 
 	c.run("%reset\n%load s jan.csv\ntype sRow struct { Price float64 }\n%remove s")
 	c.run("%load s feb.csv\nsRow{5}.Price / 2", "var s []sRow2", "2.5")
-
-	c.write("jan.txt", "2.5\n1\n")
-	c.write("feb.txt", "5\n1\n")
-	c.run("%load xs jan.txt\n%load xs feb.txt", "xs has changed from []float64 to []int")
-	c.run("%load xs jan.txt\nvar xs []float64\n%load xs feb.txt\nxs[0] / 2", "2.5")
 }
 
 func TestLoadKeepsTheNameOfRowsAfterAnEmptyFile(t *testing.T) {
@@ -236,7 +243,7 @@ func TestLoadKeepsTheNameOfRowsAfterAnEmptyFile(t *testing.T) {
 	c.write("full.csv", "n\n1\n")
 	c.write("empty.csv", "n\n")
 	c.run("%load s full.csv\n%load s empty.csv")
-	c.run("%load s full.csv", "var s []sRow\n")
+	c.run("%load s full.csv", "type sRow struct")
 }
 
 func TestTypedNames(t *testing.T) {

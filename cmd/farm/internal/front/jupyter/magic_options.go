@@ -24,12 +24,21 @@ func loadFlags(f *flag.FlagSet, o *magicOptions) {
 	f.StringVar(&o.data.Separator, "separator", "", "")
 	f.StringVar(&o.data.Decimal, "decimal", "", "")
 	f.StringVar(&o.data.Dates, "dates", "", "")
+	f.StringVar(&o.data.DurationUnit, "duration-unit", "", "")
 	f.StringVar(&o.data.Header, "header", "", "")
 	f.BoolVar(&o.data.NoQuotes, "no-quotes", false, "")
 	f.BoolVar(&o.data.KeepSpaces, "keep-spaces", false, "")
 	f.BoolVar(&o.data.Strict, "strict", false, "")
 	f.Func("missing", "", func(text string) error {
 		o.data.Missing = append(o.data.Missing, text)
+		return nil
+	})
+	f.Func("zero", "", func(names string) error {
+		o.data.Zero = append(o.data.Zero, names)
+		return nil
+	})
+	f.Func("rows", "", func(rule string) error {
+		o.data.Rows = append(o.data.Rows, rule)
 		return nil
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"go/types"
 	"io"
+	"slices"
 	"strings"
 
 	"farm/cmd/farm/internal/front/datafile"
@@ -63,7 +64,10 @@ func (r *run) save(s step) error {
 	case isOneRow:
 		notes = append(notes, "the table has one row, with a column for each key; "+rowPerKeyAdvice)
 	}
-	for _, note := range append(notes, lossNotes(exported.Losses, zeros)...) {
+	losses := slices.DeleteFunc(exported.Losses, func(l value.Loss) bool {
+		return l.Kind == value.LostDuration && content.IsTable() && content.Format != records.Parquet && schema.HasDurations(l.Place)
+	})
+	for _, note := range append(notes, lossNotes(losses, zeros)...) {
 		r.out.note("%s: %s", path, note)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/dev/seeds"
 	"farm/internal/dev/tier"
@@ -66,7 +67,7 @@ var savedKinds = []savedKind{
 	{typ: "any", values: []string{"Half{1, 2}", "[]any{&Half{3, 4}}", "time.Second", "time.March"}, named: true},
 	{typ: "Point", values: []string{"Point{}", "Point{1, 0}"}, zero: `{"X":0,"Y":0}`, named: true},
 	{typ: "map[string]Half", values: []string{`map[string]Half{"a": {1, 2}}`}, named: true},
-	{typ: "time.Duration", values: []string{"0", "90 * time.Second"}, zero: "0", named: true},
+	{typ: "time.Duration", values: []string{"0", "90 * time.Second"}, zero: "0s", named: true},
 	{typ: "*time.Location", values: []string{"time.UTC", `time.FixedZone("X", 60)`}, texts: []string{"time.UTC", "+00:01 X"}, named: true},
 	{typ: "Stamp", values: []string{`Stamp{time.Unix(5, 0).UTC(), "me"}`}, named: true},
 	{typ: "Color", values: []string{"0", "2"}, zero: "0", named: true},
@@ -119,6 +120,9 @@ func generateSaved(random *rand.Rand, engine, rowType string) (source string, co
 // sameCell reports whether the cell of a CSV file has the value that a display shows.
 func sameCell(cell string, shown json.RawMessage) bool {
 	want := records.CellOf(shown)
+	if d, err := time.ParseDuration(cell); err == nil && want.Kind == records.NumberCell { // yaegi shows nanoseconds
+		cell = fmt.Sprint(int64(d))
+	}
 	if want.Kind != records.JSONCell {
 		return cell == want.Text
 	}

@@ -144,7 +144,7 @@ func double(n int) int { return 2 * n }`)
 		{value: `map[Place]int(nil)`, flags: "--row-per-key", want: "ID,City,value\n"},
 		{value: `[]struct{ leftRow; rightRow }{{left[0], right[0]}}`, want: "Amount (€),city\n2,Rome\n", note: "copy the values into a struct"},
 		{value: `mat.NewDense(2, 2, []float64{1, 2, 3, 4})`, want: "column1,column2\n1,2\n3,4\n"},
-		{value: `[]struct{ D time.Duration }{{time.Second}}`, want: "D\n1000000000\n", note: "durations in D are numbers of nanoseconds"},
+		{value: `[]struct{ D time.Duration }{{time.Second}}`, want: "D\n1s\n"},
 		{value: `[]time.Month{3}`, want: "value\n3\n", note: "the values of value, and not the texts"},
 		{value: `[]time.Time{time.Date(12000, 1, 1, 0, 0, 0, 0, time.UTC)}`, want: "value\n12000-01-01T00:00:00Z\n"},
 		{value: `[]struct{ time.Time; N int }{{time.Unix(0, 0).UTC(), 1}}`, want: "value\n1970-01-01T00:00:00Z\n", note: "lacks N, because of an embedded"},

@@ -94,7 +94,7 @@ def problems(seed, extension, way):
     said = result.with_suffix(".txt").read_text()
 
     def is_named(name):  # a message that promises unchanged values excuses nothing
-        promises = ["stay text", "have the types of the format", "the last load"]
+        promises = ["stay text", "the last load"]
         doubts = [line for line in said.splitlines() if not any(words in line for words in promises)]
         return any(json.dumps(name, ensure_ascii=False)[:50] in line for line in doubts)
 

@@ -1,0 +1,59 @@
+package records
+
+import "encoding/json"
+
+// A list of arguments has no place for the columns that are no parameter. So if ReaderOptions.KeepAll asks
+// for such columns, the record is an object in which the arguments have the names of their parameters.
+
+// nameArguments makes the records of a function with several parameters such objects, if the table has further columns.
+func (b *tableReader) nameArguments() {
+	taken := map[string]bool{}
+	var others []*column
+	for i := range b.columns {
+		if col := &b.columns[i]; col.typ == nil && !col.unnamed {
+			others = append(others, col)
+		}
+	}
+	if len(others) == 0 {
+		return
+	}
+	for n, f := range b.typ.Fields {
+		name := argumentName(f.Name, n)
+		taken[name] = true
+		for i := range b.columns {
+			if b.columns[i].typ == f.Type {
+				b.columns[i].key = append(appendText(nil, name), ':')
+			}
+		}
+	}
+	for _, col := range others {
+		name := col.name
+		for taken[name] {
+			name = inputPart + "_" + name
+		}
+		taken[name] = true
+		col.typ, col.key = anyType, append(appendText(nil, name), ':')
+	}
+	b.namesArguments = true
+}
+
+// Arguments is the inverse of NameArguments. It returns the list of arguments in an object, which can have further
+// keys, and reports true. It returns any other input unchanged.
+func Arguments(input json.RawMessage, parameters []string) (list json.RawMessage, isObject bool) {
+	if shapeOf(input) != ObjectShape {
+		return input, false
+	}
+	values := map[string]json.RawMessage{}
+	for name, value := range Parts(input) {
+		values[name] = value
+	}
+	list = []byte{'['}
+	for n, parameter := range parameters {
+		value, ok := values[argumentName(parameter, n)]
+		if !ok { // the user has accepted its zero
+			value = json.RawMessage("null")
+		}
+		list = append(appendKey(list, nil), value...)
+	}
+	return append(list, ']'), true
+}

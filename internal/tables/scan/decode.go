@@ -1,0 +1,89 @@
+package scan
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// hasMark reports whether r begins with the byte-order mark of UTF-8 or UTF-16.
+func hasMark(r *bufio.Reader) bool { return Begins(r, "\xef\xbb\xbf", "\xff\xfe", "\xfe\xff") }
+
+// Decode returns the text of a file. A byte-order mark beats the named encoding, and the empty name
+// means UTF-8. limit is the largest size of a record in bytes.
+func Decode(r *bufio.Reader, name string, codecs Codecs, limit int) (*Text, error) {
+	var decoder transform.Transformer = transform.Nop
+	isMarked := hasMark(r)
+	switch {
+	case isMarked: // BOMOverride waits for three bytes, which would hold back a short first line of a pipe
+		decoder = unicode.BOMOverride(decoder)
+	case name == "" && Begins(r, "\x00", "?\x00"):
+		return nil, Errorf(1, "has a NUL byte: text in UTF-16 without a byte-order mark needs --encoding utf-16le or --encoding utf-16be")
+	case name == "":
+	case codecs == nil:
+		return nil, errNoCodecs
+	default:
+		var err error
+		if decoder, err = codecs.Decoder(name); err != nil {
+			return nil, err
+		}
+	}
+	t := newText(transform.NewReader(r, transform.Chain(decoder, &lineEnds{}, encoding.UTF8Validator)), 1, limit)
+	t.IsPlain = !isMarked && name == ""
+	return t, nil
+}
+
+// FromUTF16 decodes text, such as source code, if it has the byte-order mark of UTF-16. Other text
+// remains unchanged, except that a byte-order mark is removed.
+func FromUTF16(in io.Reader) io.Reader {
+	return transform.NewReader(in, unicode.BOMOverride(transform.Nop))
+}
+
+// ErrUndefined is the error of a decoder for bytes that its encoding does not define.
+var ErrUndefined = errors.New("has a byte that this encoding does not define; choose another --encoding")
+
+// decodingError returns an error of the decoders with its line, and other errors unchanged.
+func decodingError(err error, line int) error {
+	switch {
+	case errors.Is(err, encoding.ErrInvalidUTF8):
+		return Errorf(line, "is not UTF-8: if the file is text, name its encoding, as in --encoding windows-1252")
+	case errors.Is(err, ErrUndefined):
+		return &LineError{line, err}
+	}
+	return err
+}
+
+// lineEnds turns carriage returns into newlines if the first line ends in one, as in the files of
+// old Macs. In other files a carriage return can be a part of a cell, so it stays.
+type lineEnds struct {
+	transform.NopResetter
+	isKnown, isMac bool
+}
+
+func (l *lineEnds) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	if !l.isKnown {
+		if i := bytes.IndexAny(src, "\r\n"); i >= 0 {
+			next := bytes.TrimLeft(src[i:], "\r")
+			if len(next) == 0 && !atEOF && len(src)-i <= len("\r\r") {
+				src, err = src[:i], transform.ErrShortSrc
+			} else {
+				l.isKnown, l.isMac = true, len(next) == 0 || next[0] != '\n'
+			}
+		}
+	}
+	n := copy(dst, src)
+	if n < len(src) {
+		err = transform.ErrShortDst
+	}
+	for i := 0; l.isMac && i < n; i++ {
+		if dst[i] == '\r' {
+			dst[i] = '\n'
+		}
+	}
+	return n, n, err
+}

@@ -1,0 +1,185 @@
+package scan
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+
+	"golang.org/x/text/transform"
+)
+
+// JSONDecoder is the part of a jsontext.Decoder that Values needs. A mistake in the text is a *SyntaxError.
+type JSONDecoder interface {
+	// PeekKind returns the first byte of the next array or object, or of its end.
+	PeekKind() byte
+	SkipToken() error
+	ReadValue() ([]byte, error)
+	InputOffset() int64
+}
+
+// SyntaxError is a mistake in JSON.
+type SyntaxError struct {
+	Offset int64
+	Err    error
+}
+
+func (e *SyntaxError) Error() string { return e.Err.Error() }
+func (e *SyntaxError) Unwrap() error { return e.Err }
+
+// Values reads JSON values.
+type Values struct {
+	// Advice returns a way to read a line that does not even begin like JSON.
+	Advice func(line []byte) string
+
+	t      *Text
+	parser JSONDecoder
+	split  bool   // the values are the elements of the arrays at the top
+	inside bool   // the parser is inside such an array
+	block  []byte // its spare capacity is the space for the next short values
+}
+
+// Values returns a reader for the rest of the text. With split it returns the elements of arrays.
+func (t *Text) Values(codecs Codecs, split bool) (*Values, error) {
+	if codecs == nil {
+		return nil, errNoCodecs
+	}
+	filtered := newText(transform.NewReader(drain{t}, &pythonFilter{}), t.line, t.limit)
+	return &Values{t: filtered, parser: codecs.JSON(filtered), split: split}, nil
+}
+
+// drain reads a Text without keeping a window.
+type drain struct{ t *Text }
+
+func (d drain) Read(p []byte) (int, error) {
+	n, err := d.t.Read(p)
+	d.t.Skip(n)
+	return n, err
+}
+
+// Next returns the next value on one line, and the number of its first line. It returns io.EOF after the last value.
+func (v *Values) Next() (value []byte, line int, err error) {
+	if err := v.passBrackets(); err != nil {
+		return nil, 0, v.explain(err)
+	}
+	value, err = v.parser.ReadValue()
+	if err != nil {
+		return nil, 0, v.explain(err)
+	}
+	text := v.t.upTo(v.parser.InputOffset())
+	v.t.take(len(text) - len(value))
+	line = v.t.line
+	if len(value) > v.t.limit {
+		return nil, 0, TooLong(line, v.t.limit)
+	}
+	v.t.take(len(value))
+	if v.t.line > line {
+		var compact bytes.Buffer
+		_ = json.Compact(&compact, value) // it is valid
+		value = compact.Bytes()
+	} else {
+		value = v.clone(value)
+	}
+	if v.split {
+		return value, line, nil
+	}
+	return value, line, v.checkLineEnd(value)
+}
+
+// passBrackets reads the ends and the beginnings of the arrays whose elements are the values.
+func (v *Values) passBrackets() error {
+	for v.split {
+		switch kind := v.parser.PeekKind(); {
+		case v.inside && kind != ']':
+			return nil
+		case !v.inside && kind != '[':
+			at, c := v.t.PeekPast(0, blank)
+			if c == 0 {
+				return nil
+			}
+			v.t.take(at)
+			return Errorf(v.t.line, "comes after the end of the JSON array: %.60q", v.restOfLine())
+		}
+		if err := v.parser.SkipToken(); err != nil {
+			return err
+		}
+		v.t.take(len(v.t.upTo(v.parser.InputOffset())))
+		v.inside = !v.inside
+	}
+	return nil
+}
+
+// checkLineEnd returns an error if text follows a value on its line, as in "1 234" or 2024-01-31.
+// Only objects can share a line.
+func (v *Values) checkLineEnd(value []byte) error {
+	if rest := v.t.window(); len(rest) > 0 && rest[0] == '\n' {
+		return nil
+	}
+	at, c := v.t.PeekPast(0, " \t\r")
+	isEnd := c == '\n' || at == len(v.t.window())
+	if isEnd || (c == '{' && value[0] == '{') {
+		return nil
+	}
+	return Errorf(v.t.line, "is not JSON: %.60q follows a value%s", bytes.TrimSpace(v.restOfLine()), v.advice(value))
+}
+
+// IsAtEnd reports whether no further value follows. It waits for the next one.
+func (v *Values) IsAtEnd() bool {
+	_, c := v.t.PeekPast(0, blank)
+	return c == 0
+}
+
+// restOfLine returns the window up to its first line end, for a message.
+func (v *Values) restOfLine() []byte {
+	_, _, _ = v.t.PeekLine() // it fills the window, even if the line is too long
+	line, _, _ := bytes.Cut(v.t.window(), newline)
+	return line
+}
+
+// explain returns a mistake in the text with its line, and other errors without the wrapping of the parser.
+func (v *Values) explain(err error) error {
+	if inner, ok := errors.AsType[*LineError](err); ok {
+		return inner
+	}
+	syntax, ok := errors.AsType[*SyntaxError](err)
+	if !ok {
+		return err
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		at, _ := v.t.PeekPast(0, blank+",")
+		v.t.take(at)
+		return Errorf(v.t.line, "is not JSON: the file ends inside a value, so it may be incomplete")
+	}
+	before := v.t.upTo(syntax.Offset)
+	number := v.t.line + bytes.Count(before, newline)
+	const shownBefore = 40
+	v.t.take(max(bytes.LastIndexByte(before, '\n')+1, len(before)-shownBefore))
+	line := bytes.TrimSpace(v.restOfLine())
+	return Errorf(number, "is not JSON: %.60q: %v%s", line, syntax, v.advice(line))
+}
+
+func (v *Values) advice(line []byte) string {
+	if v.Advice == nil || v.split || bytes.ContainsAny(line[:min(1, len(line))], `{["`) {
+		return ""
+	}
+	return "; " + v.Advice(line)
+}
+
+// Values of up to shortValue bytes share blocks of memory, because an allocation costs as much as reading a number.
+const (
+	shortValue = 32
+	valueBlock = 1 << 10
+)
+
+func (v *Values) clone(value []byte) []byte {
+	if len(value) > shortValue {
+		return bytes.Clone(value)
+	}
+	if cap(v.block)-len(v.block) < len(value) {
+		v.block = make([]byte, 0, valueBlock)
+	}
+	start := len(v.block)
+	v.block = append(v.block, value...)
+	return slices.Clip(v.block[start:])
+}
