@@ -166,6 +166,58 @@ func (Reason) EnumDescriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{1}
 }
 
+// Leftovers decides about the files and processes that a program or command leaves behind. It is no part of the work, so
+// requests that differ only in it are the same. Unless it is LEFTOVERS_UNSTATED, a command fails if the worker must stop its
+// background jobs.
+type Leftovers int32
+
+const (
+	Leftovers_LEFTOVERS_UNSTATED Leftovers = 0 // only keep_files keeps the files
+	Leftovers_LEFTOVERS_KEEP     Leftovers = 1 // without keep_files, the files are kept by default
+	Leftovers_LEFTOVERS_DISCARD  Leftovers = 2 // only for commands: only keep_files keeps the files
+)
+
+// Enum value maps for Leftovers.
+var (
+	Leftovers_name = map[int32]string{
+		0: "LEFTOVERS_UNSTATED",
+		1: "LEFTOVERS_KEEP",
+		2: "LEFTOVERS_DISCARD",
+	}
+	Leftovers_value = map[string]int32{
+		"LEFTOVERS_UNSTATED": 0,
+		"LEFTOVERS_KEEP":     1,
+		"LEFTOVERS_DISCARD":  2,
+	}
+)
+
+func (x Leftovers) Enum() *Leftovers {
+	p := new(Leftovers)
+	*p = x
+	return p
+}
+
+func (x Leftovers) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Leftovers) Descriptor() protoreflect.EnumDescriptor {
+	return file_farm_proto_enumTypes[2].Descriptor()
+}
+
+func (Leftovers) Type() protoreflect.EnumType {
+	return &file_farm_proto_enumTypes[2]
+}
+
+func (x Leftovers) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Leftovers.Descriptor instead.
+func (Leftovers) EnumDescriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{2}
+}
+
 type Ending int32
 
 const (
@@ -228,11 +280,11 @@ func (x Ending) String() string {
 }
 
 func (Ending) Descriptor() protoreflect.EnumDescriptor {
-	return file_farm_proto_enumTypes[2].Descriptor()
+	return file_farm_proto_enumTypes[3].Descriptor()
 }
 
 func (Ending) Type() protoreflect.EnumType {
-	return &file_farm_proto_enumTypes[2]
+	return &file_farm_proto_enumTypes[3]
 }
 
 func (x Ending) Number() protoreflect.EnumNumber {
@@ -241,7 +293,7 @@ func (x Ending) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Ending.Descriptor instead.
 func (Ending) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{2}
+	return file_farm_proto_rawDescGZIP(), []int{3}
 }
 
 type NamedFile_Scope int32
@@ -277,11 +329,11 @@ func (x NamedFile_Scope) String() string {
 }
 
 func (NamedFile_Scope) Descriptor() protoreflect.EnumDescriptor {
-	return file_farm_proto_enumTypes[3].Descriptor()
+	return file_farm_proto_enumTypes[4].Descriptor()
 }
 
 func (NamedFile_Scope) Type() protoreflect.EnumType {
-	return &file_farm_proto_enumTypes[3]
+	return &file_farm_proto_enumTypes[4]
 }
 
 func (x NamedFile_Scope) Number() protoreflect.EnumNumber {
@@ -344,11 +396,11 @@ func (x ChangeStep_Change) String() string {
 }
 
 func (ChangeStep_Change) Descriptor() protoreflect.EnumDescriptor {
-	return file_farm_proto_enumTypes[4].Descriptor()
+	return file_farm_proto_enumTypes[5].Descriptor()
 }
 
 func (ChangeStep_Change) Type() protoreflect.EnumType {
-	return &file_farm_proto_enumTypes[4]
+	return &file_farm_proto_enumTypes[5]
 }
 
 func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
@@ -2417,7 +2469,8 @@ type Work struct {
 	FileAttributes bool     `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`
 	Folders        []string `protobuf:"bytes,942,rep,name=folders,proto3" json:"folders,omitempty"` // for a command: folders to create in its own
 	// For a command: variables that its scripts read, and that the client has. A worker that lacks one does not start it.
-	Exported      []string `protobuf:"bytes,2464,rep,name=exported,proto3" json:"exported,omitempty"`
+	Exported      []string  `protobuf:"bytes,2464,rep,name=exported,proto3" json:"exported,omitempty"`
+	Leftovers     Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // the leader copies it from Submit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2676,6 +2729,13 @@ func (x *Work) GetExported() []string {
 	return nil
 }
 
+func (x *Work) GetLeftovers() Leftovers {
+	if x != nil {
+		return x.Leftovers
+	}
+	return Leftovers_LEFTOVERS_UNSTATED
+}
+
 // NamedFile is a file that a command names or declares, and that does not travel. It need not exist.
 type NamedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2903,7 +2963,9 @@ type Submit struct {
 	// calls can overtake each other, and this keeps their order.
 	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
 	// ID of the step whose part the task is. Before its OpenStep, the reply is the error NOT_FOUND.
-	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
+	Step string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
+	// It becomes Work.leftovers. A leader of release 0.11 drops it here, and so still recognises a repeated request.
+	Leftovers     Leftovers `protobuf:"varint,2301,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3209,6 +3271,13 @@ func (x *Submit) GetStep() string {
 		return x.Step
 	}
 	return ""
+}
+
+func (x *Submit) GetLeftovers() Leftovers {
+	if x != nil {
+		return x.Leftovers
+	}
+	return Leftovers_LEFTOVERS_UNSTATED
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -6504,7 +6573,8 @@ type JobSpec struct {
 	FileAttributes  bool              `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`                                                        // as in the Work of each task
 	// The fold matches the keys of results like those of inputs. The leader sets it for each new job with a fold, so a job of
 	// release 0.11 keeps its total.
-	FoldMatchesKeys bool `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
+	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
+	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6677,6 +6747,13 @@ func (x *JobSpec) GetFoldMatchesKeys() bool {
 		return x.FoldMatchesKeys
 	}
 	return false
+}
+
+func (x *JobSpec) GetLeftovers() Leftovers {
+	if x != nil {
+		return x.Leftovers
+	}
+	return Leftovers_LEFTOVERS_UNSTATED
 }
 
 // Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
@@ -15546,7 +15623,7 @@ type Complete struct {
 	Condition   *Condition     `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS
 	LargeResult *Manifest      `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
 	Usage       *Usage         `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`
-	Files       *Manifest      `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"` // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
+	Files       *Manifest      `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"` // with SUCCESS of work that keeps files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle      []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
@@ -16975,8 +17052,11 @@ type Assign struct {
 	MayKeepLargeFiles  bool `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // Complete.files can have more than 1 GiB of content
 	MayRenumber        bool `protobuf:"varint,1800,opt,name=may_renumber,json=mayRenumber,proto3" json:"may_renumber,omitempty"`                        // a stored variable can number its objects unlike a complete encoding
 	KnowsSteps         bool `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"`                            // the code can use farm.Round
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 below feature level 12, where such an attempt
+	// discards its files.
+	DefaultFileRoom uint64 `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
@@ -17399,6 +17479,13 @@ func (x *Assign) GetKnowsSteps() bool {
 		return x.KnowsSteps
 	}
 	return false
+}
+
+func (x *Assign) GetDefaultFileRoom() uint64 {
+	if x != nil {
+		return x.DefaultFileRoom
+	}
+	return 0
 }
 
 // StepPlace is the place of a task in a step.
@@ -21285,7 +21372,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xd1\b\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x84\t\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -21320,7 +21407,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06repeat\x18\x9f\t \x01(\x04R\x06repeat\x12(\n" +
 	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12\x19\n" +
 	"\afolders\x18\xae\a \x03(\tR\afolders\x12\x1b\n" +
-	"\bexported\x18\xa0\x13 \x03(\tR\bexported\x1a7\n" +
+	"\bexported\x18\xa0\x13 \x03(\tR\bexported\x121\n" +
+	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -21348,7 +21436,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\x82\t\n" +
+	" \x01(\tR\rchangedCommon\"\xb5\t\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21392,7 +21480,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x12\x1c\n" +
 	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x12\x18\n" +
 	"\afollows\x18j \x01(\tR\afollows\x12\x13\n" +
-	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x1a<\n" +
+	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x121\n" +
+	"\tleftovers\x18\xfd\x11 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -21651,7 +21740,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xc1\x06\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xf4\x06\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -21675,7 +21764,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
 	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
 	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12+\n" +
-	"\x11fold_matches_keys\x18\xbd\a \x01(\bR\x0ffoldMatchesKeys\x1a8\n" +
+	"\x11fold_matches_keys\x18\xbd\a \x01(\bR\x0ffoldMatchesKeys\x121\n" +
+	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -22659,7 +22749,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xf0\r\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\x9d\x0e\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -22728,7 +22818,8 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\bR\x11mayKeepLargeFiles\x12\"\n" +
 	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\"\x9b\x03\n" +
+	"knowsSteps\x12+\n" +
+	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\"\x9b\x03\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -23092,7 +23183,11 @@ const file_farm_proto_rawDesc = "" +
 	"\aNO_ROOM\x10\n" +
 	"\x12\r\n" +
 	"\tNO_METHOD\x10P\x12\x10\n" +
-	"\vJOB_STOPPED\x10\xbc\x05*\xb9\x01\n" +
+	"\vJOB_STOPPED\x10\xbc\x05*N\n" +
+	"\tLeftovers\x12\x16\n" +
+	"\x12LEFTOVERS_UNSTATED\x10\x00\x12\x12\n" +
+	"\x0eLEFTOVERS_KEEP\x10\x01\x12\x15\n" +
+	"\x11LEFTOVERS_DISCARD\x10\x02*\xb9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -23150,624 +23245,628 @@ func file_farm_proto_rawDescGZIP() []byte {
 	return file_farm_proto_rawDescData
 }
 
-var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
 var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 235)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
-	(Ending)(0),               // 2: farm.v1.Ending
-	(NamedFile_Scope)(0),      // 3: farm.v1.NamedFile.Scope
-	(ChangeStep_Change)(0),    // 4: farm.v1.ChangeStep.Change
-	(*Calls)(nil),             // 5: farm.v1.Calls
-	(*Replies)(nil),           // 6: farm.v1.Replies
-	(*Call)(nil),              // 7: farm.v1.Call
-	(*Reply)(nil),             // 8: farm.v1.Reply
-	(*Error)(nil),             // 9: farm.v1.Error
-	(*Work)(nil),              // 10: farm.v1.Work
-	(*NamedFile)(nil),         // 11: farm.v1.NamedFile
-	(*LeftFiles)(nil),         // 12: farm.v1.LeftFiles
-	(*Submit)(nil),            // 13: farm.v1.Submit
-	(*RetryTask)(nil),         // 14: farm.v1.RetryTask
-	(*DropTask)(nil),          // 15: farm.v1.DropTask
-	(*ChangeTasks)(nil),       // 16: farm.v1.ChangeTasks
-	(*Refusals)(nil),          // 17: farm.v1.Refusals
-	(*Refusal)(nil),           // 18: farm.v1.Refusal
-	(*Schedule)(nil),          // 19: farm.v1.Schedule
-	(*ScheduleList)(nil),      // 20: farm.v1.ScheduleList
-	(*PutSchedule)(nil),       // 21: farm.v1.PutSchedule
-	(*GetSchedule)(nil),       // 22: farm.v1.GetSchedule
-	(*ListSchedules)(nil),     // 23: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),    // 24: farm.v1.ChangeSchedule
-	(*Deployment)(nil),        // 25: farm.v1.Deployment
-	(*Signature)(nil),         // 26: farm.v1.Signature
-	(*ReadObject)(nil),        // 27: farm.v1.ReadObject
-	(*ListMethods)(nil),       // 28: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 29: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 30: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 31: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 32: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 33: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 34: farm.v1.Unique
-	(*ListQueues)(nil),        // 35: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 36: farm.v1.SetQueue
-	(*Rate)(nil),              // 37: farm.v1.Rate
-	(*QueueList)(nil),         // 38: farm.v1.QueueList
-	(*Queue)(nil),             // 39: farm.v1.Queue
-	(*QueueKey)(nil),          // 40: farm.v1.QueueKey
-	(*Wait)(nil),              // 41: farm.v1.Wait
-	(*Cancel)(nil),            // 42: farm.v1.Cancel
-	(*Hear)(nil),              // 43: farm.v1.Hear
-	(*Detach)(nil),            // 44: farm.v1.Detach
-	(*GetTask)(nil),           // 45: farm.v1.GetTask
-	(*ListTasks)(nil),         // 46: farm.v1.ListTasks
-	(*GetKey)(nil),            // 47: farm.v1.GetKey
-	(*SetKey)(nil),            // 48: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 49: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 50: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 51: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 52: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 53: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 54: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 55: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 56: farm.v1.ImportNamespace
-	(*RestoredTimer)(nil),     // 57: farm.v1.RestoredTimer
-	(*CheckCode)(nil),         // 58: farm.v1.CheckCode
-	(*Findings)(nil),          // 59: farm.v1.Findings
-	(*Finding)(nil),           // 60: farm.v1.Finding
-	(*OpenJob)(nil),           // 61: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 62: farm.v1.JobSpec
-	(*Here)(nil),              // 63: farm.v1.Here
-	(*FileID)(nil),            // 64: farm.v1.FileID
-	(*SealJob)(nil),           // 65: farm.v1.SealJob
-	(*GetJob)(nil),            // 66: farm.v1.GetJob
-	(*LimitJob)(nil),          // 67: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 68: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 69: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 70: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 71: farm.v1.JobLimits
-	(*Receipt)(nil),           // 72: farm.v1.Receipt
-	(*ListJobs)(nil),          // 73: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 74: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 75: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 76: farm.v1.StopWorker
-	(*Task)(nil),              // 77: farm.v1.Task
-	(*AttemptLog)(nil),        // 78: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 79: farm.v1.TaskError
-	(*Outcome)(nil),           // 80: farm.v1.Outcome
-	(*SlowStep)(nil),          // 81: farm.v1.SlowStep
-	(*InputError)(nil),        // 82: farm.v1.InputError
-	(*FailureList)(nil),       // 83: farm.v1.FailureList
-	(*Failure)(nil),           // 84: farm.v1.Failure
-	(*TaskList)(nil),          // 85: farm.v1.TaskList
-	(*InputRange)(nil),        // 86: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 87: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 88: farm.v1.GetActivity
-	(*Activity)(nil),          // 89: farm.v1.Activity
-	(*CountCalls)(nil),        // 90: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 91: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 92: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 93: farm.v1.GetOverview
-	(*Overview)(nil),          // 94: farm.v1.Overview
-	(*QueueActivity)(nil),     // 95: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 96: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 97: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 98: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 99: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 100: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 101: farm.v1.GetWork
-	(*TaskWork)(nil),          // 102: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 103: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 104: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 105: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 106: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 107: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 108: farm.v1.Variable
-	(*NamespaceList)(nil),     // 109: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 110: farm.v1.Namespace
-	(*History)(nil),           // 111: farm.v1.History
-	(*Version)(nil),           // 112: farm.v1.Version
-	(*ListMessages)(nil),      // 113: farm.v1.ListMessages
-	(*MessageList)(nil),       // 114: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 115: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 116: farm.v1.Declaration
-	(*Job)(nil),               // 117: farm.v1.Job
-	(*JobWorker)(nil),         // 118: farm.v1.JobWorker
-	(*Straggler)(nil),         // 119: farm.v1.Straggler
-	(*JobWait)(nil),           // 120: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 121: farm.v1.RemoveJob
-	(*JobList)(nil),           // 122: farm.v1.JobList
-	(*Status)(nil),            // 123: farm.v1.Status
-	(*Retention)(nil),         // 124: farm.v1.Retention
-	(*QueueRetention)(nil),    // 125: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 126: farm.v1.Cautions
-	(*Problem)(nil),           // 127: farm.v1.Problem
-	(*LimitUsage)(nil),        // 128: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 129: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 130: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 131: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 132: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 133: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 134: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 135: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 136: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 137: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 138: farm.v1.TidyReply
-	(*Mark)(nil),              // 139: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 140: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 141: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 142: farm.v1.WatchRequest
-	(*Event)(nil),             // 143: farm.v1.Event
-	(*Output)(nil),            // 144: farm.v1.Output
-	(*Progress)(nil),          // 145: farm.v1.Progress
-	(*FromWorker)(nil),        // 146: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 147: farm.v1.WavePiece
-	(*DraftName)(nil),         // 148: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 149: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 150: farm.v1.CheckpointReply
-	(*Use)(nil),               // 151: farm.v1.Use
-	(*SlotShortage)(nil),      // 152: farm.v1.SlotShortage
-	(*Slots)(nil),             // 153: farm.v1.Slots
-	(*Hello)(nil),             // 154: farm.v1.Hello
-	(*Resources)(nil),         // 155: farm.v1.Resources
-	(*Usage)(nil),             // 156: farm.v1.Usage
-	(*LocateRequest)(nil),     // 157: farm.v1.LocateRequest
-	(*Location)(nil),          // 158: farm.v1.Location
-	(*Piece)(nil),             // 159: farm.v1.Piece
-	(*AttemptRef)(nil),        // 160: farm.v1.AttemptRef
-	(*Complete)(nil),          // 161: farm.v1.Complete
-	(*Condition)(nil),         // 162: farm.v1.Condition
-	(*Item)(nil),              // 163: farm.v1.Item
-	(*Manifest)(nil),          // 164: farm.v1.Manifest
-	(*Attachments)(nil),       // 165: farm.v1.Attachments
-	(*Executable)(nil),        // 166: farm.v1.Executable
-	(*OfferParts)(nil),        // 167: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 168: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 169: farm.v1.PutParts
-	(*PartsKept)(nil),         // 170: farm.v1.PartsKept
-	(*GetParts)(nil),          // 171: farm.v1.GetParts
-	(*PartsFound)(nil),        // 172: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 173: farm.v1.ToWorker
-	(*Instruction)(nil),       // 174: farm.v1.Instruction
-	(*Welcome)(nil),           // 175: farm.v1.Welcome
-	(*Assign)(nil),            // 176: farm.v1.Assign
-	(*StepPlace)(nil),         // 177: farm.v1.StepPlace
-	(*Dependency)(nil),        // 178: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 179: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 180: farm.v1.TimerChange
-	(*Misfit)(nil),            // 181: farm.v1.Misfit
-	(*Load)(nil),              // 182: farm.v1.Load
-	(*Shared)(nil),            // 183: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 184: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 185: farm.v1.Stamp
-	(*Access)(nil),            // 186: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 187: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 188: farm.v1.Commit
-	(*ReadVariables)(nil),     // 189: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 190: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 191: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 192: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 193: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 194: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 195: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 196: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 197: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 198: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 199: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 200: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 201: farm.v1.TrustReply
-	(*Security)(nil),          // 202: farm.v1.Security
-	(*Token)(nil),             // 203: farm.v1.Token
-	(*CreateToken)(nil),       // 204: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 205: farm.v1.ListTokens
-	(*TokenList)(nil),         // 206: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 207: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 208: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 209: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 210: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 211: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 212: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 213: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 214: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 215: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 216: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 217: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 218: farm.v1.BackupData
-	(*OpenStep)(nil),          // 219: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 220: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 221: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 222: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 223: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 224: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 225: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 226: farm.v1.ListLoops
-	(*Step)(nil),              // 227: farm.v1.Step
-	(*LoopList)(nil),          // 228: farm.v1.LoopList
-	nil,                       // 229: farm.v1.Work.ArgsEntry
-	nil,                       // 230: farm.v1.Work.FilesEntry
-	nil,                       // 231: farm.v1.Submit.ResourcesEntry
-	nil,                       // 232: farm.v1.JobSpec.FilesEntry
-	nil,                       // 233: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 234: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 235: farm.v1.Overview.TasksEntry
-	nil,                       // 236: farm.v1.TaskWork.FilesEntry
-	nil,                       // 237: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 238: farm.v1.Resources.CountedEntry
-	nil,                       // 239: farm.v1.Step.ObstaclesEntry
+	(Leftovers)(0),            // 2: farm.v1.Leftovers
+	(Ending)(0),               // 3: farm.v1.Ending
+	(NamedFile_Scope)(0),      // 4: farm.v1.NamedFile.Scope
+	(ChangeStep_Change)(0),    // 5: farm.v1.ChangeStep.Change
+	(*Calls)(nil),             // 6: farm.v1.Calls
+	(*Replies)(nil),           // 7: farm.v1.Replies
+	(*Call)(nil),              // 8: farm.v1.Call
+	(*Reply)(nil),             // 9: farm.v1.Reply
+	(*Error)(nil),             // 10: farm.v1.Error
+	(*Work)(nil),              // 11: farm.v1.Work
+	(*NamedFile)(nil),         // 12: farm.v1.NamedFile
+	(*LeftFiles)(nil),         // 13: farm.v1.LeftFiles
+	(*Submit)(nil),            // 14: farm.v1.Submit
+	(*RetryTask)(nil),         // 15: farm.v1.RetryTask
+	(*DropTask)(nil),          // 16: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 17: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 18: farm.v1.Refusals
+	(*Refusal)(nil),           // 19: farm.v1.Refusal
+	(*Schedule)(nil),          // 20: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 21: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 22: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 23: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 24: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 25: farm.v1.ChangeSchedule
+	(*Deployment)(nil),        // 26: farm.v1.Deployment
+	(*Signature)(nil),         // 27: farm.v1.Signature
+	(*ReadObject)(nil),        // 28: farm.v1.ReadObject
+	(*ListMethods)(nil),       // 29: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 30: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 31: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 32: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 33: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 34: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 35: farm.v1.Unique
+	(*ListQueues)(nil),        // 36: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 37: farm.v1.SetQueue
+	(*Rate)(nil),              // 38: farm.v1.Rate
+	(*QueueList)(nil),         // 39: farm.v1.QueueList
+	(*Queue)(nil),             // 40: farm.v1.Queue
+	(*QueueKey)(nil),          // 41: farm.v1.QueueKey
+	(*Wait)(nil),              // 42: farm.v1.Wait
+	(*Cancel)(nil),            // 43: farm.v1.Cancel
+	(*Hear)(nil),              // 44: farm.v1.Hear
+	(*Detach)(nil),            // 45: farm.v1.Detach
+	(*GetTask)(nil),           // 46: farm.v1.GetTask
+	(*ListTasks)(nil),         // 47: farm.v1.ListTasks
+	(*GetKey)(nil),            // 48: farm.v1.GetKey
+	(*SetKey)(nil),            // 49: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 50: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 51: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 52: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 53: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 54: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 55: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 56: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 57: farm.v1.ImportNamespace
+	(*RestoredTimer)(nil),     // 58: farm.v1.RestoredTimer
+	(*CheckCode)(nil),         // 59: farm.v1.CheckCode
+	(*Findings)(nil),          // 60: farm.v1.Findings
+	(*Finding)(nil),           // 61: farm.v1.Finding
+	(*OpenJob)(nil),           // 62: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 63: farm.v1.JobSpec
+	(*Here)(nil),              // 64: farm.v1.Here
+	(*FileID)(nil),            // 65: farm.v1.FileID
+	(*SealJob)(nil),           // 66: farm.v1.SealJob
+	(*GetJob)(nil),            // 67: farm.v1.GetJob
+	(*LimitJob)(nil),          // 68: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 69: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 70: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 71: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 72: farm.v1.JobLimits
+	(*Receipt)(nil),           // 73: farm.v1.Receipt
+	(*ListJobs)(nil),          // 74: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 75: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 76: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 77: farm.v1.StopWorker
+	(*Task)(nil),              // 78: farm.v1.Task
+	(*AttemptLog)(nil),        // 79: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 80: farm.v1.TaskError
+	(*Outcome)(nil),           // 81: farm.v1.Outcome
+	(*SlowStep)(nil),          // 82: farm.v1.SlowStep
+	(*InputError)(nil),        // 83: farm.v1.InputError
+	(*FailureList)(nil),       // 84: farm.v1.FailureList
+	(*Failure)(nil),           // 85: farm.v1.Failure
+	(*TaskList)(nil),          // 86: farm.v1.TaskList
+	(*InputRange)(nil),        // 87: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 88: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 89: farm.v1.GetActivity
+	(*Activity)(nil),          // 90: farm.v1.Activity
+	(*CountCalls)(nil),        // 91: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 92: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 93: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 94: farm.v1.GetOverview
+	(*Overview)(nil),          // 95: farm.v1.Overview
+	(*QueueActivity)(nil),     // 96: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 97: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 98: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 99: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 100: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 101: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 102: farm.v1.GetWork
+	(*TaskWork)(nil),          // 103: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 104: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 105: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 106: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 107: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 108: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 109: farm.v1.Variable
+	(*NamespaceList)(nil),     // 110: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 111: farm.v1.Namespace
+	(*History)(nil),           // 112: farm.v1.History
+	(*Version)(nil),           // 113: farm.v1.Version
+	(*ListMessages)(nil),      // 114: farm.v1.ListMessages
+	(*MessageList)(nil),       // 115: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 116: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 117: farm.v1.Declaration
+	(*Job)(nil),               // 118: farm.v1.Job
+	(*JobWorker)(nil),         // 119: farm.v1.JobWorker
+	(*Straggler)(nil),         // 120: farm.v1.Straggler
+	(*JobWait)(nil),           // 121: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 122: farm.v1.RemoveJob
+	(*JobList)(nil),           // 123: farm.v1.JobList
+	(*Status)(nil),            // 124: farm.v1.Status
+	(*Retention)(nil),         // 125: farm.v1.Retention
+	(*QueueRetention)(nil),    // 126: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 127: farm.v1.Cautions
+	(*Problem)(nil),           // 128: farm.v1.Problem
+	(*LimitUsage)(nil),        // 129: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 130: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 131: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 132: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 133: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 134: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 135: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 136: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 137: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 138: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 139: farm.v1.TidyReply
+	(*Mark)(nil),              // 140: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 141: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 142: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 143: farm.v1.WatchRequest
+	(*Event)(nil),             // 144: farm.v1.Event
+	(*Output)(nil),            // 145: farm.v1.Output
+	(*Progress)(nil),          // 146: farm.v1.Progress
+	(*FromWorker)(nil),        // 147: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 148: farm.v1.WavePiece
+	(*DraftName)(nil),         // 149: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 150: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 151: farm.v1.CheckpointReply
+	(*Use)(nil),               // 152: farm.v1.Use
+	(*SlotShortage)(nil),      // 153: farm.v1.SlotShortage
+	(*Slots)(nil),             // 154: farm.v1.Slots
+	(*Hello)(nil),             // 155: farm.v1.Hello
+	(*Resources)(nil),         // 156: farm.v1.Resources
+	(*Usage)(nil),             // 157: farm.v1.Usage
+	(*LocateRequest)(nil),     // 158: farm.v1.LocateRequest
+	(*Location)(nil),          // 159: farm.v1.Location
+	(*Piece)(nil),             // 160: farm.v1.Piece
+	(*AttemptRef)(nil),        // 161: farm.v1.AttemptRef
+	(*Complete)(nil),          // 162: farm.v1.Complete
+	(*Condition)(nil),         // 163: farm.v1.Condition
+	(*Item)(nil),              // 164: farm.v1.Item
+	(*Manifest)(nil),          // 165: farm.v1.Manifest
+	(*Attachments)(nil),       // 166: farm.v1.Attachments
+	(*Executable)(nil),        // 167: farm.v1.Executable
+	(*OfferParts)(nil),        // 168: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 169: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 170: farm.v1.PutParts
+	(*PartsKept)(nil),         // 171: farm.v1.PartsKept
+	(*GetParts)(nil),          // 172: farm.v1.GetParts
+	(*PartsFound)(nil),        // 173: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 174: farm.v1.ToWorker
+	(*Instruction)(nil),       // 175: farm.v1.Instruction
+	(*Welcome)(nil),           // 176: farm.v1.Welcome
+	(*Assign)(nil),            // 177: farm.v1.Assign
+	(*StepPlace)(nil),         // 178: farm.v1.StepPlace
+	(*Dependency)(nil),        // 179: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 180: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 181: farm.v1.TimerChange
+	(*Misfit)(nil),            // 182: farm.v1.Misfit
+	(*Load)(nil),              // 183: farm.v1.Load
+	(*Shared)(nil),            // 184: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 185: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 186: farm.v1.Stamp
+	(*Access)(nil),            // 187: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 188: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 189: farm.v1.Commit
+	(*ReadVariables)(nil),     // 190: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 191: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 192: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 193: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 194: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 195: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 196: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 197: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 198: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 199: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 200: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 201: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 202: farm.v1.TrustReply
+	(*Security)(nil),          // 203: farm.v1.Security
+	(*Token)(nil),             // 204: farm.v1.Token
+	(*CreateToken)(nil),       // 205: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 206: farm.v1.ListTokens
+	(*TokenList)(nil),         // 207: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 208: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 209: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 210: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 211: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 212: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 213: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 214: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 215: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 216: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 217: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 218: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 219: farm.v1.BackupData
+	(*OpenStep)(nil),          // 220: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 221: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 222: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 223: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 224: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 225: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 226: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 227: farm.v1.ListLoops
+	(*Step)(nil),              // 228: farm.v1.Step
+	(*LoopList)(nil),          // 229: farm.v1.LoopList
+	nil,                       // 230: farm.v1.Work.ArgsEntry
+	nil,                       // 231: farm.v1.Work.FilesEntry
+	nil,                       // 232: farm.v1.Submit.ResourcesEntry
+	nil,                       // 233: farm.v1.JobSpec.FilesEntry
+	nil,                       // 234: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 235: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 236: farm.v1.Overview.TasksEntry
+	nil,                       // 237: farm.v1.TaskWork.FilesEntry
+	nil,                       // 238: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 239: farm.v1.Resources.CountedEntry
+	nil,                       // 240: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
-	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
-	8,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
-	13,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	41,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	42,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	45,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	46,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	87,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	93,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	98,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	101, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	103, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	88,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	90,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	44,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	107, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	113, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	219, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	220, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	221, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	226, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
-	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	50,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	51,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	52,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	53,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	189, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	188, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	58,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	61,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	65,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	66,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	68,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	67,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	121, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	72,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	73,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	69,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	70,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	74,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	35,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	36,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	14,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	15,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	21,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	22,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	23,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	24,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	30,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	31,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	28,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	27,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
-	32,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	33,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	75,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	76,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	204, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	205, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	207, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	209, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	208, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	210, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	213, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	214, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	215, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	216, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	129, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	130, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
-	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	77,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	85,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	94,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	99,  // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	102, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	104, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	89,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	91,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	114, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	227, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	228, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	108, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	190, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	109, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	110, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	111, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
-	59,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	117, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	122, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	83,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	72,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	123, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
-	38,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	19,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	20,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	25,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	140, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	202, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	206, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	211, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
+	9,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
+	14,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
+	42,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	43,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	46,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	47,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	88,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	94,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	99,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	102, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	104, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	89,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	91,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	45,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	44,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	108, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	114, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	220, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	221, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	222, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	227, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	48,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	49,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	50,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	51,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	52,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	53,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	54,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	55,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	56,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	57,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	190, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	189, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	59,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	62,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	66,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	67,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	69,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	68,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	122, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	73,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	74,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	70,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	71,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	75,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	36,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	37,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	15,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	16,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	22,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	23,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	24,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	25,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	31,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	32,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	29,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	28,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
+	33,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	34,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	76,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	77,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	17,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	205, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	206, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	208, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	210, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	209, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	211, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	214, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	215, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	216, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	217, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	130, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	131, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
+	78,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	86,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	95,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	100, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	103, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	105, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	90,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	92,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	115, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	228, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	229, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	109, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	191, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	110, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	111, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	112, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	60,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	118, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	123, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	84,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	73,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	124, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	39,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	20,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	21,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	26,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	30,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	141, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	18,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	203, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	207, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	212, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	229, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	230, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	86,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
-	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	231, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	165, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	19,  // 123: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	19,  // 124: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	13,  // 125: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	25,  // 126: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	26,  // 127: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	25,  // 128: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	25,  // 129: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	30,  // 130: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	37,  // 131: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	37,  // 132: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	39,  // 133: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	164, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	163, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	57,  // 139: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	13,  // 140: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	60,  // 141: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	62,  // 142: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	232, // 143: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	165, // 144: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	233, // 145: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	63,  // 146: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	64,  // 147: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	64,  // 148: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	79,  // 149: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	126, // 150: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	82,  // 151: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	82,  // 152: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	164, // 153: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	164, // 154: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	145, // 155: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	78,  // 156: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	13,  // 157: farm.v1.Task.options:type_name -> farm.v1.Submit
-	164, // 158: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	234, // 159: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	11,  // 160: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	12,  // 161: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	81,  // 162: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	79,  // 163: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	156, // 164: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	79,  // 165: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	82,  // 166: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	82,  // 167: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	164, // 168: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	12,  // 169: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	81,  // 170: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	79,  // 171: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	84,  // 172: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	79,  // 173: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	77,  // 174: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	86,  // 175: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	46,  // 176: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	77,  // 177: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	77,  // 178: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	77,  // 179: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	77,  // 180: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	92,  // 181: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	235, // 182: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	95,  // 183: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	96,  // 184: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	96,  // 185: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	96,  // 186: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	96,  // 187: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	96,  // 188: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	97,  // 189: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	96,  // 190: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	119, // 191: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	100, // 192: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	156, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	10,  // 194: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	236, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	165, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	105, // 197: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	106, // 198: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	164, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	110, // 200: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	115, // 201: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	116, // 202: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	163, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	112, // 204: farm.v1.History.versions:type_name -> farm.v1.Version
-	77,  // 205: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	237, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	77,  // 207: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	62,  // 208: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	71,  // 209: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	120, // 210: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	119, // 211: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	118, // 212: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	117, // 213: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	131, // 214: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	140, // 215: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 216: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	202, // 217: farm.v1.Status.security:type_name -> farm.v1.Security
-	127, // 218: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	124, // 219: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	125, // 220: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	139, // 221: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	192, // 222: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	128, // 223: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	132, // 224: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	155, // 225: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	155, // 226: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	141, // 227: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	144, // 228: farm.v1.Event.output:type_name -> farm.v1.Output
-	145, // 229: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	77,  // 230: farm.v1.Event.task:type_name -> farm.v1.Task
-	154, // 231: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	161, // 232: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	160, // 233: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	160, // 234: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	144, // 235: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	145, // 236: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	153, // 237: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	149, // 238: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	151, // 239: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	148, // 240: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	147, // 241: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	164, // 242: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 243: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	164, // 244: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 245: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	160, // 246: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	160, // 247: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	155, // 248: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	238, // 249: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 250: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	163, // 251: farm.v1.Complete.put:type_name -> farm.v1.Item
-	80,  // 252: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 253: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	180, // 254: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	181, // 255: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	186, // 256: farm.v1.Complete.access:type_name -> farm.v1.Access
-	162, // 257: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	164, // 258: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	156, // 259: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	164, // 260: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	164, // 261: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	166, // 262: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	164, // 263: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	164, // 264: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	164, // 265: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	164, // 266: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	164, // 267: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 268: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 269: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 270: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	174, // 271: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	175, // 272: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	176, // 273: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	160, // 274: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	160, // 275: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	160, // 276: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	160, // 277: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	150, // 278: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	175, // 279: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	148, // 280: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	147, // 281: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	62,  // 282: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	182, // 283: farm.v1.Assign.load:type_name -> farm.v1.Load
-	183, // 284: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	164, // 285: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	178, // 286: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	179, // 287: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	155, // 288: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	165, // 289: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	177, // 290: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	164, // 291: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	163, // 292: farm.v1.Load.items:type_name -> farm.v1.Item
-	184, // 293: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	160, // 294: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	185, // 295: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	163, // 296: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	185, // 297: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	187, // 298: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 299: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	163, // 300: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	186, // 301: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 302: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	185, // 303: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	185, // 304: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	191, // 305: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	108, // 306: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 307: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	192, // 308: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	192, // 309: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 310: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	9,   // 311: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	203, // 312: farm.v1.Security.token:type_name -> farm.v1.Token
-	203, // 313: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	203, // 314: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	212, // 315: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 316: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 317: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	222, // 318: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	224, // 319: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	225, // 320: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	164, // 321: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	224, // 322: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	223, // 323: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	239, // 324: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	77,  // 325: farm.v1.Step.failed:type_name -> farm.v1.Task
-	227, // 326: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	227, // 327: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 328: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 329: farm.v1.Farm.One:input_type -> farm.v1.Call
-	142, // 330: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	217, // 331: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	146, // 332: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	157, // 333: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	159, // 334: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	167, // 335: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	169, // 336: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	171, // 337: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	133, // 338: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	171, // 339: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	135, // 340: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	137, // 341: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	193, // 342: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	194, // 343: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	198, // 344: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	195, // 345: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	196, // 346: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	200, // 347: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 348: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 349: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	143, // 350: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	218, // 351: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	173, // 352: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	158, // 353: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	159, // 354: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	168, // 355: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	170, // 356: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	172, // 357: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	134, // 358: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	172, // 359: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	136, // 360: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	138, // 361: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	131, // 362: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	199, // 363: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	199, // 364: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	199, // 365: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	197, // 366: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	201, // 367: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	348, // [348:368] is the sub-list for method output_type
-	328, // [328:348] is the sub-list for method input_type
-	328, // [328:328] is the sub-list for extension type_name
-	328, // [328:328] is the sub-list for extension extendee
-	0,   // [0:328] is the sub-list for field type_name
+	230, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	49,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	231, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	87,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	12,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	2,   // 115: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
+	4,   // 116: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	11,  // 117: farm.v1.Submit.work:type_name -> farm.v1.Work
+	35,  // 118: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	232, // 119: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	166, // 120: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	2,   // 121: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
+	19,  // 122: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	10,  // 123: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	14,  // 124: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	20,  // 125: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	20,  // 126: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	14,  // 127: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	26,  // 128: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	27,  // 129: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	26,  // 130: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	26,  // 131: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	31,  // 132: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	38,  // 133: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	38,  // 134: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	40,  // 135: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	38,  // 136: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	38,  // 137: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	41,  // 138: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	165, // 139: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	164, // 140: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	58,  // 141: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	14,  // 142: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	61,  // 143: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	63,  // 144: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	233, // 145: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	166, // 146: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	234, // 147: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	64,  // 148: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	2,   // 149: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
+	65,  // 150: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	65,  // 151: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	80,  // 152: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	127, // 153: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	83,  // 154: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	83,  // 155: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	165, // 156: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	165, // 157: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	146, // 158: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	79,  // 159: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	14,  // 160: farm.v1.Task.options:type_name -> farm.v1.Submit
+	165, // 161: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	235, // 162: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	12,  // 163: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	13,  // 164: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	82,  // 165: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	80,  // 166: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	157, // 167: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	80,  // 168: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	83,  // 169: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	83,  // 170: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	165, // 171: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	13,  // 172: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	82,  // 173: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	80,  // 174: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	85,  // 175: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	80,  // 176: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	78,  // 177: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	87,  // 178: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	47,  // 179: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	78,  // 180: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	78,  // 181: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	78,  // 182: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	78,  // 183: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	93,  // 184: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	236, // 185: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	96,  // 186: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	97,  // 187: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	97,  // 188: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	97,  // 189: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	97,  // 190: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	97,  // 191: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	98,  // 192: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	97,  // 193: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	120, // 194: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	101, // 195: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	157, // 196: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	11,  // 197: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	237, // 198: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	166, // 199: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	106, // 200: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	107, // 201: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	165, // 202: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	111, // 203: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	116, // 204: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	117, // 205: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	164, // 206: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	113, // 207: farm.v1.History.versions:type_name -> farm.v1.Version
+	78,  // 208: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	238, // 209: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	78,  // 210: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	63,  // 211: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	72,  // 212: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	121, // 213: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	120, // 214: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	119, // 215: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	118, // 216: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	132, // 217: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	141, // 218: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	40,  // 219: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	203, // 220: farm.v1.Status.security:type_name -> farm.v1.Security
+	128, // 221: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	125, // 222: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	126, // 223: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	140, // 224: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	193, // 225: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	129, // 226: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	133, // 227: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	156, // 228: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	156, // 229: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	142, // 230: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	145, // 231: farm.v1.Event.output:type_name -> farm.v1.Output
+	146, // 232: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	78,  // 233: farm.v1.Event.task:type_name -> farm.v1.Task
+	155, // 234: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	162, // 235: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	161, // 236: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	161, // 237: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	145, // 238: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	146, // 239: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	154, // 240: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	150, // 241: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	152, // 242: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	149, // 243: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	148, // 244: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	165, // 245: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 246: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	165, // 247: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	153, // 248: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	161, // 249: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	161, // 250: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	156, // 251: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	239, // 252: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 253: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	164, // 254: farm.v1.Complete.put:type_name -> farm.v1.Item
+	81,  // 255: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	14,  // 256: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	181, // 257: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	182, // 258: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	187, // 259: farm.v1.Complete.access:type_name -> farm.v1.Access
+	163, // 260: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	165, // 261: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	157, // 262: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	165, // 263: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	165, // 264: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	167, // 265: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	165, // 266: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	165, // 267: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	165, // 268: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	165, // 269: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	165, // 270: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 271: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 272: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 273: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	175, // 274: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	176, // 275: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	177, // 276: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	161, // 277: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	161, // 278: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	161, // 279: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	161, // 280: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	151, // 281: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	176, // 282: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	149, // 283: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	148, // 284: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	63,  // 285: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	183, // 286: farm.v1.Assign.load:type_name -> farm.v1.Load
+	184, // 287: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	165, // 288: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	179, // 289: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	180, // 290: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	156, // 291: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	166, // 292: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	178, // 293: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	165, // 294: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	164, // 295: farm.v1.Load.items:type_name -> farm.v1.Item
+	185, // 296: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	161, // 297: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	186, // 298: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	164, // 299: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	186, // 300: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	188, // 301: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	49,  // 302: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	164, // 303: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	187, // 304: farm.v1.Commit.access:type_name -> farm.v1.Access
+	48,  // 305: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	186, // 306: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	186, // 307: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	192, // 308: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	109, // 309: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 310: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	193, // 311: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	193, // 312: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 313: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 314: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	204, // 315: farm.v1.Security.token:type_name -> farm.v1.Token
+	204, // 316: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	204, // 317: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	213, // 318: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	14,  // 319: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 320: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	223, // 321: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	225, // 322: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	226, // 323: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	165, // 324: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	225, // 325: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	224, // 326: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	240, // 327: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	78,  // 328: farm.v1.Step.failed:type_name -> farm.v1.Task
+	228, // 329: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	228, // 330: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 331: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 332: farm.v1.Farm.One:input_type -> farm.v1.Call
+	143, // 333: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	218, // 334: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	147, // 335: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	158, // 336: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	160, // 337: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	168, // 338: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	170, // 339: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	172, // 340: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	134, // 341: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	172, // 342: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	136, // 343: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	138, // 344: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	194, // 345: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	195, // 346: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	199, // 347: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	196, // 348: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	197, // 349: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	201, // 350: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 351: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 352: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	144, // 353: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	219, // 354: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	174, // 355: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	159, // 356: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	160, // 357: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	169, // 358: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	171, // 359: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	173, // 360: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	135, // 361: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	173, // 362: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	137, // 363: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	139, // 364: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	132, // 365: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	200, // 366: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	200, // 367: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	200, // 368: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	198, // 369: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	202, // 370: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	351, // [351:371] is the sub-list for method output_type
+	331, // [331:351] is the sub-list for method input_type
+	331, // [331:331] is the sub-list for extension type_name
+	331, // [331:331] is the sub-list for extension extendee
+	0,   // [0:331] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23916,7 +24015,7 @@ func file_farm_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
-			NumEnums:      5,
+			NumEnums:      6,
 			NumMessages:   235,
 			NumExtensions: 0,
 			NumServices:   7,

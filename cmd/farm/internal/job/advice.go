@@ -10,6 +10,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
