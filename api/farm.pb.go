@@ -290,7 +290,7 @@ func (x NamedFile_Scope) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NamedFile_Scope.Descriptor instead.
 func (NamedFile_Scope) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{6, 0}
+	return file_farm_proto_rawDescGZIP(), []int{7, 0}
 }
 
 type ChangeStep_Change int32
@@ -357,7 +357,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215, 0}
+	return file_farm_proto_rawDescGZIP(), []int{216, 0}
 }
 
 type Calls struct {
@@ -2311,6 +2311,7 @@ type Error struct {
 	Code          Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=farm.v1.Code" json:"code,omitempty"`
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // for people
 	Reason        Reason                 `protobuf:"varint,3,opt,name=reason,proto3,enum=farm.v1.Reason" json:"reason,omitempty"`
+	Replay        *Replay                `protobuf:"bytes,22,opt,name=replay,proto3" json:"replay,omitempty"` // with CONFLICT: a step or loop does not fit its receipts; the same command with resume goes on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2364,6 +2365,84 @@ func (x *Error) GetReason() Reason {
 		return x.Reason
 	}
 	return Reason_REASON_UNSPECIFIED
+}
+
+func (x *Error) GetReplay() *Replay {
+	if x != nil {
+		return x.Replay
+	}
+	return nil
+}
+
+// Replay tells why a script that starts again is refused, and what lets it begin anew.
+type Replay struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Cause  string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`   // Error.message without its advice
+	Stop   []string               `protobuf:"bytes,2,rep,name=stop,proto3" json:"stop,omitempty"`     // loops that must stop first
+	Remove []string               `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"` // namespaces
+	// The refused command has had an effect that no removal of namespaces takes back. A loop must then be removed too, and a
+	// step needs a new ID.
+	KeepsId       bool `protobuf:"varint,4,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Replay) Reset() {
+	*x = Replay{}
+	mi := &file_farm_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replay) ProtoMessage() {}
+
+func (x *Replay) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replay.ProtoReflect.Descriptor instead.
+func (*Replay) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Replay) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Replay) GetStop() []string {
+	if x != nil {
+		return x.Stop
+	}
+	return nil
+}
+
+func (x *Replay) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *Replay) GetKeepsId() bool {
+	if x != nil {
+		return x.KeepsId
+	}
+	return false
 }
 
 // Work describes what a worker executes for a task.
@@ -2422,7 +2501,7 @@ type Work struct {
 
 func (x *Work) Reset() {
 	*x = Work{}
-	mi := &file_farm_proto_msgTypes[5]
+	mi := &file_farm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2513,7 @@ func (x *Work) String() string {
 func (*Work) ProtoMessage() {}
 
 func (x *Work) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[5]
+	mi := &file_farm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2526,7 @@ func (x *Work) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Work.ProtoReflect.Descriptor instead.
 func (*Work) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{5}
+	return file_farm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Work) GetSource() string {
@@ -2683,7 +2762,7 @@ type NamedFile struct {
 
 func (x *NamedFile) Reset() {
 	*x = NamedFile{}
-	mi := &file_farm_proto_msgTypes[6]
+	mi := &file_farm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2774,7 @@ func (x *NamedFile) String() string {
 func (*NamedFile) ProtoMessage() {}
 
 func (x *NamedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[6]
+	mi := &file_farm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2787,7 @@ func (x *NamedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedFile.ProtoReflect.Descriptor instead.
 func (*NamedFile) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{6}
+	return file_farm_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NamedFile) GetPath() string {
@@ -2774,7 +2853,7 @@ type LeftFiles struct {
 
 func (x *LeftFiles) Reset() {
 	*x = LeftFiles{}
-	mi := &file_farm_proto_msgTypes[7]
+	mi := &file_farm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +2865,7 @@ func (x *LeftFiles) String() string {
 func (*LeftFiles) ProtoMessage() {}
 
 func (x *LeftFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[7]
+	mi := &file_farm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +2878,7 @@ func (x *LeftFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftFiles.ProtoReflect.Descriptor instead.
 func (*LeftFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{7}
+	return file_farm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeftFiles) GetStates() []uint64 {
@@ -2895,13 +2974,14 @@ type Submit struct {
 	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
 	// ID of the step whose part the task is. Before its OpenStep, the reply is the error NOT_FOUND.
 	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
+	NoReceipt     bool   `protobuf:"varint,2319,opt,name=no_receipt,json=noReceipt,proto3" json:"no_receipt,omitempty"` // the ID is only an idempotency key, and is free again when the task expires
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_farm_proto_msgTypes[8]
+	mi := &file_farm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +2993,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[8]
+	mi := &file_farm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3006,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{8}
+	return file_farm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Submit) GetId() string {
@@ -3202,6 +3282,13 @@ func (x *Submit) GetStep() string {
 	return ""
 }
 
+func (x *Submit) GetNoReceipt() bool {
+	if x != nil {
+		return x.NoReceipt
+	}
+	return false
+}
+
 // RetryTask makes a failed or cancelled task run again.
 type RetryTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3213,7 +3300,7 @@ type RetryTask struct {
 
 func (x *RetryTask) Reset() {
 	*x = RetryTask{}
-	mi := &file_farm_proto_msgTypes[9]
+	mi := &file_farm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3312,7 @@ func (x *RetryTask) String() string {
 func (*RetryTask) ProtoMessage() {}
 
 func (x *RetryTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[9]
+	mi := &file_farm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3325,7 @@ func (x *RetryTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTask.ProtoReflect.Descriptor instead.
 func (*RetryTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{9}
+	return file_farm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RetryTask) GetId() string {
@@ -3265,7 +3352,7 @@ type DropTask struct {
 
 func (x *DropTask) Reset() {
 	*x = DropTask{}
-	mi := &file_farm_proto_msgTypes[10]
+	mi := &file_farm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3364,7 @@ func (x *DropTask) String() string {
 func (*DropTask) ProtoMessage() {}
 
 func (x *DropTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[10]
+	mi := &file_farm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3377,7 @@ func (x *DropTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropTask.ProtoReflect.Descriptor instead.
 func (*DropTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{10}
+	return file_farm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DropTask) GetId() string {
@@ -3312,7 +3399,7 @@ type ChangeTasks struct {
 
 func (x *ChangeTasks) Reset() {
 	*x = ChangeTasks{}
-	mi := &file_farm_proto_msgTypes[11]
+	mi := &file_farm_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3411,7 @@ func (x *ChangeTasks) String() string {
 func (*ChangeTasks) ProtoMessage() {}
 
 func (x *ChangeTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[11]
+	mi := &file_farm_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3424,7 @@ func (x *ChangeTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTasks.ProtoReflect.Descriptor instead.
 func (*ChangeTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{11}
+	return file_farm_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangeTasks) GetChange() string {
@@ -3371,7 +3458,7 @@ type Refusals struct {
 
 func (x *Refusals) Reset() {
 	*x = Refusals{}
-	mi := &file_farm_proto_msgTypes[12]
+	mi := &file_farm_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3470,7 @@ func (x *Refusals) String() string {
 func (*Refusals) ProtoMessage() {}
 
 func (x *Refusals) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[12]
+	mi := &file_farm_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3483,7 @@ func (x *Refusals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusals.ProtoReflect.Descriptor instead.
 func (*Refusals) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{12}
+	return file_farm_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Refusals) GetRefusals() []*Refusal {
@@ -3416,7 +3503,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_farm_proto_msgTypes[13]
+	mi := &file_farm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3515,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[13]
+	mi := &file_farm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3528,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{13}
+	return file_farm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Refusal) GetIndex() uint32 {
@@ -3483,7 +3570,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_farm_proto_msgTypes[14]
+	mi := &file_farm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3582,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[14]
+	mi := &file_farm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3595,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{14}
+	return file_farm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Schedule) GetName() string {
@@ -3632,7 +3719,7 @@ type ScheduleList struct {
 
 func (x *ScheduleList) Reset() {
 	*x = ScheduleList{}
-	mi := &file_farm_proto_msgTypes[15]
+	mi := &file_farm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3731,7 @@ func (x *ScheduleList) String() string {
 func (*ScheduleList) ProtoMessage() {}
 
 func (x *ScheduleList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[15]
+	mi := &file_farm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3744,7 @@ func (x *ScheduleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleList.ProtoReflect.Descriptor instead.
 func (*ScheduleList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{15}
+	return file_farm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ScheduleList) GetSchedules() []*Schedule {
@@ -3678,7 +3765,7 @@ type PutSchedule struct {
 
 func (x *PutSchedule) Reset() {
 	*x = PutSchedule{}
-	mi := &file_farm_proto_msgTypes[16]
+	mi := &file_farm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3777,7 @@ func (x *PutSchedule) String() string {
 func (*PutSchedule) ProtoMessage() {}
 
 func (x *PutSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[16]
+	mi := &file_farm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3790,7 @@ func (x *PutSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSchedule.ProtoReflect.Descriptor instead.
 func (*PutSchedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{16}
+	return file_farm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PutSchedule) GetSchedule() *Schedule {
@@ -3729,7 +3816,7 @@ type GetSchedule struct {
 
 func (x *GetSchedule) Reset() {
 	*x = GetSchedule{}
-	mi := &file_farm_proto_msgTypes[17]
+	mi := &file_farm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3828,7 @@ func (x *GetSchedule) String() string {
 func (*GetSchedule) ProtoMessage() {}
 
 func (x *GetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[17]
+	mi := &file_farm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3841,7 @@ func (x *GetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSchedule.ProtoReflect.Descriptor instead.
 func (*GetSchedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{17}
+	return file_farm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetSchedule) GetName() string {
@@ -3773,7 +3860,7 @@ type ListSchedules struct {
 
 func (x *ListSchedules) Reset() {
 	*x = ListSchedules{}
-	mi := &file_farm_proto_msgTypes[18]
+	mi := &file_farm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +3872,7 @@ func (x *ListSchedules) String() string {
 func (*ListSchedules) ProtoMessage() {}
 
 func (x *ListSchedules) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[18]
+	mi := &file_farm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +3885,7 @@ func (x *ListSchedules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedules.ProtoReflect.Descriptor instead.
 func (*ListSchedules) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{18}
+	return file_farm_proto_rawDescGZIP(), []int{19}
 }
 
 type ChangeSchedule struct {
@@ -3812,7 +3899,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_farm_proto_msgTypes[19]
+	mi := &file_farm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3824,7 +3911,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[19]
+	mi := &file_farm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3837,7 +3924,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{19}
+	return file_farm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeSchedule) GetName() string {
@@ -3888,7 +3975,7 @@ type Deployment struct {
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_farm_proto_msgTypes[20]
+	mi := &file_farm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +3987,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[20]
+	mi := &file_farm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4000,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{20}
+	return file_farm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Deployment) GetPattern() string {
@@ -4036,7 +4123,7 @@ type Signature struct {
 
 func (x *Signature) Reset() {
 	*x = Signature{}
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4135,7 @@ func (x *Signature) String() string {
 func (*Signature) ProtoMessage() {}
 
 func (x *Signature) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4148,7 @@ func (x *Signature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signature.ProtoReflect.Descriptor instead.
 func (*Signature) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{21}
+	return file_farm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Signature) GetMethod() string {
@@ -4122,7 +4209,7 @@ type ReadObject struct {
 
 func (x *ReadObject) Reset() {
 	*x = ReadObject{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4221,7 @@ func (x *ReadObject) String() string {
 func (*ReadObject) ProtoMessage() {}
 
 func (x *ReadObject) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4234,7 @@ func (x *ReadObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadObject.ProtoReflect.Descriptor instead.
 func (*ReadObject) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadObject) GetNamespace() string {
@@ -4203,7 +4290,7 @@ type ListMethods struct {
 
 func (x *ListMethods) Reset() {
 	*x = ListMethods{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4215,7 +4302,7 @@ func (x *ListMethods) String() string {
 func (*ListMethods) ProtoMessage() {}
 
 func (x *ListMethods) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4228,7 +4315,7 @@ func (x *ListMethods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMethods.ProtoReflect.Descriptor instead.
 func (*ListMethods) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListMethods) GetNamespace() string {
@@ -4247,7 +4334,7 @@ type DeploymentList struct {
 
 func (x *DeploymentList) Reset() {
 	*x = DeploymentList{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4346,7 @@ func (x *DeploymentList) String() string {
 func (*DeploymentList) ProtoMessage() {}
 
 func (x *DeploymentList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4359,7 @@ func (x *DeploymentList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
 func (*DeploymentList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeploymentList) GetDeployments() []*Deployment {
@@ -4300,7 +4387,7 @@ type Deploy struct {
 
 func (x *Deploy) Reset() {
 	*x = Deploy{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4399,7 @@ func (x *Deploy) String() string {
 func (*Deploy) ProtoMessage() {}
 
 func (x *Deploy) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4412,7 @@ func (x *Deploy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
 func (*Deploy) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Deploy) GetDeployment() *Deployment {
@@ -4379,7 +4466,7 @@ type ListDeployments struct {
 
 func (x *ListDeployments) Reset() {
 	*x = ListDeployments{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4391,7 +4478,7 @@ func (x *ListDeployments) String() string {
 func (*ListDeployments) ProtoMessage() {}
 
 func (x *ListDeployments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4404,7 +4491,7 @@ func (x *ListDeployments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
 func (*ListDeployments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 type GetDeployment struct {
@@ -4417,7 +4504,7 @@ type GetDeployment struct {
 
 func (x *GetDeployment) Reset() {
 	*x = GetDeployment{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4516,7 @@ func (x *GetDeployment) String() string {
 func (*GetDeployment) ProtoMessage() {}
 
 func (x *GetDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4529,7 @@ func (x *GetDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
 func (*GetDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetDeployment) GetPattern() string {
@@ -4470,7 +4557,7 @@ type RemoveDeployment struct {
 
 func (x *RemoveDeployment) Reset() {
 	*x = RemoveDeployment{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4482,7 +4569,7 @@ func (x *RemoveDeployment) String() string {
 func (*RemoveDeployment) ProtoMessage() {}
 
 func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4495,7 +4582,7 @@ func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
 func (*RemoveDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveDeployment) GetPattern() string {
@@ -4527,7 +4614,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4626,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4639,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Unique) GetKey() string {
@@ -4586,7 +4673,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4685,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4698,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListQueues) GetName() string {
@@ -4636,7 +4723,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4735,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4748,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetQueue) GetName() string {
@@ -4718,7 +4805,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4817,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4830,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -4776,7 +4863,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4788,7 +4875,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4801,7 +4888,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -4833,7 +4920,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +4932,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +4945,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Queue) GetName() string {
@@ -4970,7 +5057,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4982,7 +5069,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5082,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -5029,7 +5116,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5041,7 +5128,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5054,7 +5141,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Wait) GetId() string {
@@ -5080,7 +5167,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5179,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5192,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Cancel) GetId() string {
@@ -5126,7 +5213,7 @@ type Hear struct {
 
 func (x *Hear) Reset() {
 	*x = Hear{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5138,7 +5225,7 @@ func (x *Hear) String() string {
 func (*Hear) ProtoMessage() {}
 
 func (x *Hear) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5151,7 +5238,7 @@ func (x *Hear) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hear.ProtoReflect.Descriptor instead.
 func (*Hear) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Hear) GetId() string {
@@ -5178,7 +5265,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5190,7 +5277,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5203,7 +5290,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Detach) GetId() string {
@@ -5224,7 +5311,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5236,7 +5323,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5249,7 +5336,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetTask) GetId() string {
@@ -5292,7 +5379,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5304,7 +5391,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5317,7 +5404,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -5408,7 +5495,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5507,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5520,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -5481,13 +5568,14 @@ type SetKey struct {
 	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty
 	// The change waits until this Commit with rendezvous has succeeded. The answer is its task, as soon as the farm has that.
 	Rendezvous    string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
+	Name          string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5499,7 +5587,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5512,7 +5600,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetKey) GetId() string {
@@ -5613,6 +5701,13 @@ func (x *SetKey) GetRendezvous() string {
 	return ""
 }
 
+func (x *SetKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type DeleteKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5625,7 +5720,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5637,7 +5732,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5650,7 +5745,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5692,7 +5787,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5704,7 +5799,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5717,7 +5812,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5753,7 +5848,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5765,7 +5860,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5778,7 +5873,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -5820,7 +5915,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5927,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5940,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5872,13 +5967,14 @@ func (x *DropNamespace) GetCancel() bool {
 type GetHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Receipt       string                 `protobuf:"bytes,20,opt,name=receipt,proto3" json:"receipt,omitempty"` // ID of a task, step or loop, for History.ran_at
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +5986,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,12 +5999,19 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetHistory) GetNamespace() string {
 	if x != nil {
 		return x.Namespace
+	}
+	return ""
+}
+
+func (x *GetHistory) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
 	}
 	return ""
 }
@@ -5928,7 +6031,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6043,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6056,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -6004,7 +6107,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6016,7 +6119,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6029,7 +6132,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -6067,7 +6170,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6079,7 +6182,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6092,7 +6195,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -6137,7 +6240,7 @@ type RestoredTimer struct {
 
 func (x *RestoredTimer) Reset() {
 	*x = RestoredTimer{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6149,7 +6252,7 @@ func (x *RestoredTimer) String() string {
 func (*RestoredTimer) ProtoMessage() {}
 
 func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6162,7 +6265,7 @@ func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredTimer.ProtoReflect.Descriptor instead.
 func (*RestoredTimer) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RestoredTimer) GetTask() *Submit {
@@ -6213,7 +6316,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6328,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6341,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -6280,7 +6383,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6292,7 +6395,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6305,7 +6408,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -6337,7 +6440,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6349,7 +6452,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6362,7 +6465,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Finding) GetCode() string {
@@ -6418,7 +6521,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6430,7 +6533,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6443,7 +6546,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6502,7 +6605,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6617,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6630,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6684,7 +6787,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6696,7 +6799,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6709,7 +6812,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6759,7 +6862,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6771,7 +6874,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6784,7 +6887,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FileID) GetPath() string {
@@ -6819,7 +6922,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6831,7 +6934,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6844,7 +6947,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SealJob) GetId() string {
@@ -6879,7 +6982,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6891,7 +6994,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6904,7 +7007,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetJob) GetId() string {
@@ -6947,7 +7050,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6959,7 +7062,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6972,7 +7075,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LimitJob) GetId() string {
@@ -7028,7 +7131,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7040,7 +7143,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7053,7 +7156,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CancelJob) GetId() string {
@@ -7082,7 +7185,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7094,7 +7197,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7107,7 +7210,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7142,7 +7245,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7257,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7270,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7231,7 +7334,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7243,7 +7346,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7256,7 +7359,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7292,7 +7395,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7304,7 +7407,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7317,7 +7420,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7346,7 +7449,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7358,7 +7461,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7371,7 +7474,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7405,7 +7508,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7417,7 +7520,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7430,7 +7533,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7458,7 +7561,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7470,7 +7573,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7483,7 +7586,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7511,7 +7614,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7523,7 +7626,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7536,7 +7639,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7589,11 +7692,16 @@ type Task struct {
 	Whole *Manifest `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
-	LargeResult       *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress          *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                                              // last progress of the running attempt
-	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
-	Source            string        `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                                                 // why the task exists, such as client, schedule, timer or reply
-	UnusedStart       int64         `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"`                   // the start time of a task that has ended without an attempt
+	LargeResult *Manifest `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
+	Progress    *Progress `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                            // last progress of the running attempt
+	Parent      string    `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                // task that submitted this one; empty if a client did
+	Source      string    `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                               // why the task exists, such as client, schedule, timer or reply
+	UnusedStart int64     `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"` // the start time of a task that has ended without an attempt
+	// Unless it is 0, the task stands for the receipt of an earlier one, which has succeeded at this time. For a set, that is any
+	// earlier one. Of its result, the task has at most a small value and output.
+	RanAt             int64         `protobuf:"varint,2600,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`
+	ResultGone        bool          `protobuf:"varint,2601,opt,name=result_gone,json=resultGone,proto3" json:"result_gone,omitempty"`                     // with ran_at: the value and the output were too large for the receipt
+	FilesGone         bool          `protobuf:"varint,2602,opt,name=files_gone,json=filesGone,proto3" json:"files_gone,omitempty"`                        // with ran_at: the earlier task has created files
 	SentUnordered     bool          `protobuf:"varint,2300,opt,name=sent_unordered,json=sentUnordered,proto3" json:"sent_unordered,omitempty"`            // it has sent a message that no recorded step keeps behind its parts
 	SentNothing       bool          `protobuf:"varint,149,opt,name=sent_nothing,json=sentNothing,proto3" json:"sent_nothing,omitempty"`                   // it has succeeded without a message; only set for a client that was waiting at its end
 	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
@@ -7648,7 +7756,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7660,7 +7768,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7673,7 +7781,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Task) GetId() string {
@@ -7954,6 +8062,27 @@ func (x *Task) GetUnusedStart() int64 {
 		return x.UnusedStart
 	}
 	return 0
+}
+
+func (x *Task) GetRanAt() int64 {
+	if x != nil {
+		return x.RanAt
+	}
+	return 0
+}
+
+func (x *Task) GetResultGone() bool {
+	if x != nil {
+		return x.ResultGone
+	}
+	return false
+}
+
+func (x *Task) GetFilesGone() bool {
+	if x != nil {
+		return x.FilesGone
+	}
+	return false
 }
 
 func (x *Task) GetSentUnordered() bool {
@@ -8264,7 +8393,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8276,7 +8405,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8289,7 +8418,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8347,7 +8476,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8359,7 +8488,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8372,7 +8501,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8445,7 +8574,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8457,7 +8586,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8470,7 +8599,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8682,7 +8811,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8694,7 +8823,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8707,7 +8836,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -8749,7 +8878,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8761,7 +8890,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8774,7 +8903,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8802,7 +8931,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8814,7 +8943,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8827,7 +8956,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8865,7 +8994,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8877,7 +9006,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8890,7 +9019,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Failure) GetTask() string {
@@ -8951,7 +9080,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8963,7 +9092,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8976,7 +9105,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -9032,7 +9161,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9044,7 +9173,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9057,7 +9186,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -9097,7 +9226,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9109,7 +9238,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9122,7 +9251,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9213,7 +9342,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9225,7 +9354,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9238,7 +9367,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9273,7 +9402,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9285,7 +9414,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9298,7 +9427,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9374,7 +9503,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9386,7 +9515,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9399,7 +9528,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9419,7 +9548,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9431,7 +9560,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9444,7 +9573,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9475,7 +9604,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9487,7 +9616,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9500,7 +9629,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9553,7 +9682,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9565,7 +9694,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9578,7 +9707,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 type Overview struct {
@@ -9608,7 +9737,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9620,7 +9749,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9633,7 +9762,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -9783,7 +9912,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9795,7 +9924,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9808,7 +9937,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -9916,7 +10045,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9928,7 +10057,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9941,7 +10070,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -10003,7 +10132,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10015,7 +10144,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10028,7 +10157,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -10109,7 +10238,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10121,7 +10250,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10134,7 +10263,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10191,7 +10320,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10203,7 +10332,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10216,7 +10345,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10268,7 +10397,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10280,7 +10409,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10293,7 +10422,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10396,7 +10525,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10408,7 +10537,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10421,7 +10550,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10443,7 +10572,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10455,7 +10584,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10468,7 +10597,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10508,7 +10637,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10520,7 +10649,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10533,7 +10662,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10552,7 +10681,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10564,7 +10693,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10577,7 +10706,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10599,7 +10728,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10611,7 +10740,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10624,7 +10753,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10666,7 +10795,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10678,7 +10807,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10691,7 +10820,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ItemChange) GetName() string {
@@ -10733,7 +10862,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10745,7 +10874,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10758,7 +10887,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -10815,7 +10944,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10827,7 +10956,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10840,7 +10969,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10909,7 +11038,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10921,7 +11050,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10934,7 +11063,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -10972,7 +11101,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11113,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11126,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Namespace) GetName() string {
@@ -11095,15 +11224,15 @@ func (x *Namespace) GetEngine() string {
 type History struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
-	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`  // a task runs in the namespace, or waits for its turn
-	Loops         []string               `protobuf:"bytes,2520,rep,name=loops,proto3" json:"loops,omitempty"` // the last loops with the namespace in their group, the oldest first
+	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`                // a task runs in the namespace, or waits for its turn
+	RanAt         int64                  `protobuf:"varint,2539,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"` // when the work of GetHistory.receipt has taken effect in the namespace; 0 if it has no receipt there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11115,7 +11244,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11128,7 +11257,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11145,11 +11274,11 @@ func (x *History) GetBusy() bool {
 	return false
 }
 
-func (x *History) GetLoops() []string {
+func (x *History) GetRanAt() int64 {
 	if x != nil {
-		return x.Loops
+		return x.RanAt
 	}
-	return nil
+	return 0
 }
 
 type Version struct {
@@ -11166,7 +11295,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11178,7 +11307,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11191,7 +11320,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11252,7 +11381,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11264,7 +11393,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11277,7 +11406,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11339,7 +11468,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11351,7 +11480,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11364,7 +11493,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -11449,7 +11578,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11461,7 +11590,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11474,7 +11603,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11516,7 +11645,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11528,7 +11657,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11541,7 +11670,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Declaration) GetName() string {
@@ -11630,7 +11759,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11642,7 +11771,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11655,7 +11784,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Job) GetId() string {
@@ -12043,7 +12172,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12055,7 +12184,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12068,7 +12197,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12127,7 +12256,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12139,7 +12268,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12152,7 +12281,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12256,7 +12385,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12268,7 +12397,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12281,7 +12410,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12350,7 +12479,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12362,7 +12491,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12375,7 +12504,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -12395,7 +12524,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12407,7 +12536,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12420,7 +12549,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -12467,7 +12596,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12479,7 +12608,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12492,7 +12621,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Status) GetLeader() string {
@@ -12655,7 +12784,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12667,7 +12796,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12680,7 +12809,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -12721,7 +12850,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12733,7 +12862,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12746,7 +12875,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -12775,7 +12904,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12787,7 +12916,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12800,7 +12929,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -12839,7 +12968,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12851,7 +12980,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12864,7 +12993,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Problem) GetKind() string {
@@ -12921,7 +13050,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12933,7 +13062,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12946,7 +13075,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -12987,7 +13116,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12999,7 +13128,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13012,7 +13141,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -13031,7 +13160,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13043,7 +13172,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13056,7 +13185,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 type NodeInfo struct {
@@ -13104,7 +13233,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13116,7 +13245,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13129,7 +13258,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13377,7 +13506,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13389,7 +13518,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13402,7 +13531,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13454,7 +13583,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13466,7 +13595,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13479,7 +13608,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13532,7 +13661,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13544,7 +13673,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13557,7 +13686,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 type FenceRequest struct {
@@ -13569,7 +13698,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13581,7 +13710,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13594,7 +13723,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13613,7 +13742,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13625,7 +13754,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13638,7 +13767,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13656,7 +13785,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13668,7 +13797,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13681,7 +13810,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 type TidyReply struct {
@@ -13692,7 +13821,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13704,7 +13833,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13717,7 +13846,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -13732,7 +13861,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13744,7 +13873,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13757,7 +13886,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13802,7 +13931,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13814,7 +13943,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13827,7 +13956,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -13963,7 +14092,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13975,7 +14104,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13988,7 +14117,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SetAside) GetWork() string {
@@ -14037,7 +14166,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14049,7 +14178,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14062,7 +14191,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -14101,7 +14230,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14113,7 +14242,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14126,7 +14255,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14213,7 +14342,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14225,7 +14354,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14238,7 +14367,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Output) GetTask() string {
@@ -14289,7 +14418,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14301,7 +14430,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14314,7 +14443,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Progress) GetTask() string {
@@ -14377,7 +14506,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14389,7 +14518,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14402,7 +14531,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14522,7 +14651,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14534,7 +14663,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14547,7 +14676,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -14575,7 +14704,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14587,7 +14716,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14600,7 +14729,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -14639,7 +14768,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14651,7 +14780,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14664,7 +14793,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14752,7 +14881,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14764,7 +14893,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14777,7 +14906,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14834,7 +14963,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14846,7 +14975,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14859,7 +14988,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14895,7 +15024,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14907,7 +15036,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14920,7 +15049,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -14953,7 +15082,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14965,7 +15094,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14978,7 +15107,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -15020,7 +15149,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15032,7 +15161,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15045,7 +15174,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15186,7 +15315,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15198,7 +15327,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15211,7 +15340,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15246,7 +15375,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15258,7 +15387,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15271,7 +15400,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15296,7 +15425,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15308,7 +15437,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15321,7 +15450,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 type Location struct {
@@ -15337,7 +15466,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15349,7 +15478,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15362,7 +15491,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Location) GetCluster() string {
@@ -15410,7 +15539,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15422,7 +15551,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15435,7 +15564,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15459,7 +15588,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15471,7 +15600,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15484,7 +15613,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15562,7 +15691,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15574,7 +15703,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15587,7 +15716,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Complete) GetTask() string {
@@ -15836,7 +15965,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15848,7 +15977,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15861,7 +15990,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15918,7 +16047,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15930,7 +16059,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15943,7 +16072,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Item) GetKey() string {
@@ -15985,7 +16114,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15997,7 +16126,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16010,7 +16139,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -16044,7 +16173,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16056,7 +16185,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16069,7 +16198,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -16118,7 +16247,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16130,7 +16259,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16143,7 +16272,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Executable) GetArch() string {
@@ -16171,7 +16300,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16183,7 +16312,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16196,7 +16325,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16231,7 +16360,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16243,7 +16372,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16256,7 +16385,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16292,7 +16421,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16304,7 +16433,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16317,7 +16446,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16358,7 +16487,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16370,7 +16499,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16383,7 +16512,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16411,7 +16540,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16423,7 +16552,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16436,7 +16565,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16472,7 +16601,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16484,7 +16613,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16497,7 +16626,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16538,7 +16667,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16550,7 +16679,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16563,7 +16692,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16597,7 +16726,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16609,7 +16738,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16622,7 +16751,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16845,7 +16974,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16857,7 +16986,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16870,7 +16999,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -16972,7 +17101,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16984,7 +17113,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16997,7 +17126,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Assign) GetTask() string {
@@ -17419,7 +17548,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17431,7 +17560,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17444,7 +17573,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17553,7 +17682,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17565,7 +17694,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17578,7 +17707,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Dependency) GetTask() string {
@@ -17635,7 +17764,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17647,7 +17776,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17660,7 +17789,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -17695,7 +17824,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17707,7 +17836,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17720,7 +17849,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *TimerChange) GetName() string {
@@ -17749,7 +17878,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17761,7 +17890,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17774,7 +17903,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17805,7 +17934,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17817,7 +17946,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17830,7 +17959,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17870,7 +17999,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17882,7 +18011,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17895,7 +18024,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Shared) GetOwn() string {
@@ -17944,7 +18073,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17956,7 +18085,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17969,7 +18098,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -17998,7 +18127,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18010,7 +18139,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18023,7 +18152,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18059,7 +18188,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18071,7 +18200,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18084,7 +18213,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18121,7 +18250,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18133,7 +18262,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18146,7 +18275,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18194,7 +18323,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18206,7 +18335,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18219,7 +18348,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Commit) GetId() string {
@@ -18268,7 +18397,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18280,7 +18409,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18293,7 +18422,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -18345,7 +18474,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18357,7 +18486,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18370,7 +18499,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18419,7 +18548,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18431,7 +18560,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18444,7 +18573,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18472,7 +18601,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18484,7 +18613,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18497,7 +18626,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18530,7 +18659,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18542,7 +18671,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18555,7 +18684,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18614,7 +18743,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18626,7 +18755,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18639,7 +18768,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18693,7 +18822,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18705,7 +18834,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18718,7 +18847,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 type StoreLoopsRequest struct {
@@ -18729,7 +18858,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18741,7 +18870,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18754,7 +18883,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 type StoreLoopsReply struct {
@@ -18767,7 +18896,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18779,7 +18908,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18792,7 +18921,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -18818,7 +18947,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18830,7 +18959,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18843,7 +18972,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18864,7 +18993,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18876,7 +19005,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18889,7 +19018,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18921,7 +19050,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18933,7 +19062,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18946,7 +19075,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 type TrustReply struct {
@@ -18958,7 +19087,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18970,7 +19099,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18983,7 +19112,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19007,7 +19136,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19019,7 +19148,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19032,7 +19161,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Security) GetMode() string {
@@ -19085,7 +19214,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19097,7 +19226,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19110,7 +19239,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Token) GetId() string {
@@ -19216,7 +19345,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19228,7 +19357,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19241,7 +19370,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -19275,7 +19404,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19287,7 +19416,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19300,7 +19429,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -19319,7 +19448,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19331,7 +19460,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19344,7 +19473,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -19363,7 +19492,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19375,7 +19504,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19388,7 +19517,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19409,7 +19538,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19421,7 +19550,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19434,7 +19563,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19461,7 +19590,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19473,7 +19602,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19486,7 +19615,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19506,7 +19635,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19518,7 +19647,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19531,7 +19660,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19550,7 +19679,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19562,7 +19691,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19575,7 +19704,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19599,7 +19728,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19611,7 +19740,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19624,7 +19753,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19679,7 +19808,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19691,7 +19820,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19704,7 +19833,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -19723,7 +19852,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19735,7 +19864,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19748,7 +19877,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19761,7 +19890,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19773,7 +19902,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19786,7 +19915,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19808,7 +19937,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19820,7 +19949,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19833,7 +19962,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19866,7 +19995,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19878,7 +20007,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19891,7 +20020,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19904,7 +20033,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19916,7 +20045,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19929,7 +20058,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19957,7 +20086,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19969,7 +20098,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19982,7 +20111,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20057,7 +20186,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20069,7 +20198,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20082,7 +20211,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20131,7 +20260,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20143,7 +20272,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20156,7 +20285,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *GetStep) GetId() string {
@@ -20197,7 +20326,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20209,7 +20338,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20222,7 +20351,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -20303,7 +20432,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20315,7 +20444,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20328,7 +20457,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20441,7 +20570,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20453,7 +20582,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20466,7 +20595,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20510,7 +20639,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20522,7 +20651,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20535,7 +20664,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20576,7 +20705,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20588,7 +20717,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20601,7 +20730,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20662,22 +20791,17 @@ type Step struct {
 	Succeeded     []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the part of a plain step has succeeded
 	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the part
 	Changed       []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
-	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
 	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
 	Failed        []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // parts and messages, as in MessageList; at most one of a plain step
-	Overwrites    string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
 	Repaired      bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
-	Changes       string            `protobuf:"bytes,42,opt,name=changes,proto3" json:"changes,omitempty"`                                                                                // like overwrites, but also with the variables that the loop has not changed itself
-	SetupRepeated bool              `protobuf:"varint,43,opt,name=setup_repeated,json=setupRepeated,proto3" json:"setup_repeated,omitempty"`                                              // one of these changes comes from a setup without an ID that has run again
-	Age           int64             `protobuf:"varint,44,opt,name=age,proto3" json:"age,omitempty"`                                                                                       // time since it has begun
-	KnowsSetups   bool              `protobuf:"varint,45,opt,name=knows_setups,json=knowsSetups,proto3" json:"knows_setups,omitempty"`                                                    // the farm can tell a setup from other changes; not for a stored loop of release 0.10 or earlier
+	RanAt         int64             `protobuf:"varint,170,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`                                                                     // when it has taken effect in the first namespace, according to its receipt; 0 without one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20689,7 +20813,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20702,7 +20826,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *Step) GetId() string {
@@ -21006,13 +21130,6 @@ func (x *Step) GetChanged() []uint32 {
 	return nil
 }
 
-func (x *Step) GetReplaced() []uint32 {
-	if x != nil {
-		return x.Replaced
-	}
-	return nil
-}
-
 func (x *Step) GetObstacles() map[uint32]string {
 	if x != nil {
 		return x.Obstacles
@@ -21027,13 +21144,6 @@ func (x *Step) GetFailed() []*Task {
 	return nil
 }
 
-func (x *Step) GetOverwrites() string {
-	if x != nil {
-		return x.Overwrites
-	}
-	return ""
-}
-
 func (x *Step) GetRepaired() bool {
 	if x != nil {
 		return x.Repaired
@@ -21041,32 +21151,11 @@ func (x *Step) GetRepaired() bool {
 	return false
 }
 
-func (x *Step) GetChanges() string {
+func (x *Step) GetRanAt() int64 {
 	if x != nil {
-		return x.Changes
-	}
-	return ""
-}
-
-func (x *Step) GetSetupRepeated() bool {
-	if x != nil {
-		return x.SetupRepeated
-	}
-	return false
-}
-
-func (x *Step) GetAge() int64 {
-	if x != nil {
-		return x.Age
+		return x.RanAt
 	}
 	return 0
-}
-
-func (x *Step) GetKnowsSetups() bool {
-	if x != nil {
-		return x.KnowsSetups
-	}
-	return false
 }
 
 type LoopList struct {
@@ -21081,7 +21170,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21093,7 +21182,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21106,7 +21195,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -21272,11 +21361,17 @@ const file_farm_proto_rawDesc = "" +
 	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityH\x00R\bsecurity\x12-\n" +
 	"\x06tokens\x18\xb5\x01 \x01(\v2\x12.farm.v1.TokenListH\x00R\x06tokens\x12+\n" +
 	"\x05audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.AuditListH\x00R\x05auditB\b\n" +
-	"\x06result\"m\n" +
+	"\x06result\"\x96\x01\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xb4\b\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\x12'\n" +
+	"\x06replay\x18\x16 \x01(\v2\x0f.farm.v1.ReplayR\x06replay\"e\n" +
+	"\x06Replay\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04stop\x18\x02 \x03(\tR\x04stop\x12\x16\n" +
+	"\x06remove\x18\x03 \x03(\tR\x06remove\x12\x19\n" +
+	"\bkeeps_id\x18\x04 \x01(\bR\akeepsId\"\xb4\b\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -21338,7 +21433,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\x82\t\n" +
+	" \x01(\tR\rchangedCommon\"\xa2\t\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21382,7 +21477,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x12\x1c\n" +
 	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x12\x18\n" +
 	"\afollows\x18j \x01(\tR\afollows\x12\x13\n" +
-	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x1a<\n" +
+	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x12\x1e\n" +
+	"\n" +
+	"no_receipt\x18\x8f\x12 \x01(\bR\tnoReceipt\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -21558,7 +21655,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xf7\x02\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\x8c\x03\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21575,7 +21672,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
-	"rendezvous\"l\n" +
+	"rendezvous\x12\x13\n" +
+	"\x04name\x18\xaf\x13 \x01(\tR\x04name\"l\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21596,10 +21694,11 @@ const file_farm_proto_rawDesc = "" +
 	"\rDropNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06cancel\x18} \x01(\bR\x06cancel\"*\n" +
+	"\x06cancel\x18} \x01(\bR\x06cancel\"D\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"\x8c\x01\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
+	"\areceipt\x18\x14 \x01(\tR\areceipt\"\x8c\x01\n" +
 	"\x10RestoreNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
@@ -21739,7 +21838,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb2\x14\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x8c\x15\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21784,7 +21883,12 @@ const file_farm_proto_rawDesc = "" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
 	"\x06parent\x18( \x01(\tR\x06parent\x12\x17\n" +
 	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\"\n" +
-	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12&\n" +
+	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12\x16\n" +
+	"\x06ran_at\x18\xa8\x14 \x01(\x03R\x05ranAt\x12 \n" +
+	"\vresult_gone\x18\xa9\x14 \x01(\bR\n" +
+	"resultGone\x12\x1e\n" +
+	"\n" +
+	"files_gone\x18\xaa\x14 \x01(\bR\tfilesGone\x12&\n" +
 	"\x0esent_unordered\x18\xfc\x11 \x01(\bR\rsentUnordered\x12\"\n" +
 	"\fsent_nothing\x18\x95\x01 \x01(\bR\vsentNothing\x12\x15\n" +
 	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
@@ -22112,11 +22216,11 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\v2\x15.farm.v1.VariableInfoR\tvariables\x128\n" +
 	"\fdeclarations\x18\v \x03(\v2\x14.farm.v1.DeclarationR\fdeclarations\x12%\n" +
 	"\x06stored\x18\f \x03(\v2\r.farm.v1.ItemR\x06stored\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\"c\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\"l\n" +
 	"\aHistory\x12,\n" +
 	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\x12\x13\n" +
-	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x15\n" +
-	"\x05loops\x18\xd8\x13 \x03(\tR\x05loops\"\x9c\x01\n" +
+	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x16\n" +
+	"\x06ran_at\x18\xeb\x13 \x01(\x03R\x05ranAtJ\x06\b\xd8\x13\x10\xd9\x13\"\x9c\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04made\x18\x02 \x01(\x03R\x04made\x12\x12\n" +
@@ -22991,7 +23095,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\x9b\r\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\x93\f\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -23043,21 +23147,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x05tasks\x18\x15 \x03(\tR\x05tasks\x12\x1c\n" +
 	"\tsucceeded\x18\x16 \x03(\rR\tsucceeded\x12\x1c\n" +
 	"\tovertaken\x18\x17 \x03(\rR\tovertaken\x12\x18\n" +
-	"\achanged\x18\x18 \x03(\rR\achanged\x12\x1a\n" +
-	"\breplaced\x18\x19 \x03(\rR\breplaced\x12:\n" +
+	"\achanged\x18\x18 \x03(\rR\achanged\x12:\n" +
 	"\tobstacles\x18\x1a \x03(\v2\x1c.farm.v1.Step.ObstaclesEntryR\tobstacles\x12%\n" +
-	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1e\n" +
-	"\n" +
-	"overwrites\x18( \x01(\tR\n" +
-	"overwrites\x12\x1a\n" +
-	"\brepaired\x18) \x01(\bR\brepaired\x12\x18\n" +
-	"\achanges\x18* \x01(\tR\achanges\x12%\n" +
-	"\x0esetup_repeated\x18+ \x01(\bR\rsetupRepeated\x12\x10\n" +
-	"\x03age\x18, \x01(\x03R\x03age\x12!\n" +
-	"\fknows_setups\x18- \x01(\bR\vknowsSetups\x1a<\n" +
+	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1a\n" +
+	"\brepaired\x18) \x01(\bR\brepaired\x12\x16\n" +
+	"\x06ran_at\x18\xaa\x01 \x01(\x03R\x05ranAt\x1a<\n" +
 	"\x0eObstaclesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x19\x10\x1aJ\x04\b(\x10)J\x04\b*\x10.\"Z\n" +
 	"\bLoopList\x12#\n" +
 	"\x05loops\x18\x01 \x03(\v2\r.farm.v1.StepR\x05loops\x12)\n" +
 	"\bfinished\x18\x02 \x03(\v2\r.farm.v1.StepR\bfinished*\x9a\x01\n" +
@@ -23141,7 +23238,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 235)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 236)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23153,611 +23250,613 @@ var file_farm_proto_goTypes = []any{
 	(*Call)(nil),              // 7: farm.v1.Call
 	(*Reply)(nil),             // 8: farm.v1.Reply
 	(*Error)(nil),             // 9: farm.v1.Error
-	(*Work)(nil),              // 10: farm.v1.Work
-	(*NamedFile)(nil),         // 11: farm.v1.NamedFile
-	(*LeftFiles)(nil),         // 12: farm.v1.LeftFiles
-	(*Submit)(nil),            // 13: farm.v1.Submit
-	(*RetryTask)(nil),         // 14: farm.v1.RetryTask
-	(*DropTask)(nil),          // 15: farm.v1.DropTask
-	(*ChangeTasks)(nil),       // 16: farm.v1.ChangeTasks
-	(*Refusals)(nil),          // 17: farm.v1.Refusals
-	(*Refusal)(nil),           // 18: farm.v1.Refusal
-	(*Schedule)(nil),          // 19: farm.v1.Schedule
-	(*ScheduleList)(nil),      // 20: farm.v1.ScheduleList
-	(*PutSchedule)(nil),       // 21: farm.v1.PutSchedule
-	(*GetSchedule)(nil),       // 22: farm.v1.GetSchedule
-	(*ListSchedules)(nil),     // 23: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),    // 24: farm.v1.ChangeSchedule
-	(*Deployment)(nil),        // 25: farm.v1.Deployment
-	(*Signature)(nil),         // 26: farm.v1.Signature
-	(*ReadObject)(nil),        // 27: farm.v1.ReadObject
-	(*ListMethods)(nil),       // 28: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 29: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 30: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 31: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 32: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 33: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 34: farm.v1.Unique
-	(*ListQueues)(nil),        // 35: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 36: farm.v1.SetQueue
-	(*Rate)(nil),              // 37: farm.v1.Rate
-	(*QueueList)(nil),         // 38: farm.v1.QueueList
-	(*Queue)(nil),             // 39: farm.v1.Queue
-	(*QueueKey)(nil),          // 40: farm.v1.QueueKey
-	(*Wait)(nil),              // 41: farm.v1.Wait
-	(*Cancel)(nil),            // 42: farm.v1.Cancel
-	(*Hear)(nil),              // 43: farm.v1.Hear
-	(*Detach)(nil),            // 44: farm.v1.Detach
-	(*GetTask)(nil),           // 45: farm.v1.GetTask
-	(*ListTasks)(nil),         // 46: farm.v1.ListTasks
-	(*GetKey)(nil),            // 47: farm.v1.GetKey
-	(*SetKey)(nil),            // 48: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 49: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 50: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 51: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 52: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 53: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 54: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 55: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 56: farm.v1.ImportNamespace
-	(*RestoredTimer)(nil),     // 57: farm.v1.RestoredTimer
-	(*CheckCode)(nil),         // 58: farm.v1.CheckCode
-	(*Findings)(nil),          // 59: farm.v1.Findings
-	(*Finding)(nil),           // 60: farm.v1.Finding
-	(*OpenJob)(nil),           // 61: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 62: farm.v1.JobSpec
-	(*Here)(nil),              // 63: farm.v1.Here
-	(*FileID)(nil),            // 64: farm.v1.FileID
-	(*SealJob)(nil),           // 65: farm.v1.SealJob
-	(*GetJob)(nil),            // 66: farm.v1.GetJob
-	(*LimitJob)(nil),          // 67: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 68: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 69: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 70: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 71: farm.v1.JobLimits
-	(*Receipt)(nil),           // 72: farm.v1.Receipt
-	(*ListJobs)(nil),          // 73: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 74: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 75: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 76: farm.v1.StopWorker
-	(*Task)(nil),              // 77: farm.v1.Task
-	(*AttemptLog)(nil),        // 78: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 79: farm.v1.TaskError
-	(*Outcome)(nil),           // 80: farm.v1.Outcome
-	(*SlowStep)(nil),          // 81: farm.v1.SlowStep
-	(*InputError)(nil),        // 82: farm.v1.InputError
-	(*FailureList)(nil),       // 83: farm.v1.FailureList
-	(*Failure)(nil),           // 84: farm.v1.Failure
-	(*TaskList)(nil),          // 85: farm.v1.TaskList
-	(*InputRange)(nil),        // 86: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 87: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 88: farm.v1.GetActivity
-	(*Activity)(nil),          // 89: farm.v1.Activity
-	(*CountCalls)(nil),        // 90: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 91: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 92: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 93: farm.v1.GetOverview
-	(*Overview)(nil),          // 94: farm.v1.Overview
-	(*QueueActivity)(nil),     // 95: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 96: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 97: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 98: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 99: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 100: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 101: farm.v1.GetWork
-	(*TaskWork)(nil),          // 102: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 103: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 104: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 105: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 106: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 107: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 108: farm.v1.Variable
-	(*NamespaceList)(nil),     // 109: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 110: farm.v1.Namespace
-	(*History)(nil),           // 111: farm.v1.History
-	(*Version)(nil),           // 112: farm.v1.Version
-	(*ListMessages)(nil),      // 113: farm.v1.ListMessages
-	(*MessageList)(nil),       // 114: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 115: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 116: farm.v1.Declaration
-	(*Job)(nil),               // 117: farm.v1.Job
-	(*JobWorker)(nil),         // 118: farm.v1.JobWorker
-	(*Straggler)(nil),         // 119: farm.v1.Straggler
-	(*JobWait)(nil),           // 120: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 121: farm.v1.RemoveJob
-	(*JobList)(nil),           // 122: farm.v1.JobList
-	(*Status)(nil),            // 123: farm.v1.Status
-	(*Retention)(nil),         // 124: farm.v1.Retention
-	(*QueueRetention)(nil),    // 125: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 126: farm.v1.Cautions
-	(*Problem)(nil),           // 127: farm.v1.Problem
-	(*LimitUsage)(nil),        // 128: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 129: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 130: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 131: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 132: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 133: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 134: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 135: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 136: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 137: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 138: farm.v1.TidyReply
-	(*Mark)(nil),              // 139: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 140: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 141: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 142: farm.v1.WatchRequest
-	(*Event)(nil),             // 143: farm.v1.Event
-	(*Output)(nil),            // 144: farm.v1.Output
-	(*Progress)(nil),          // 145: farm.v1.Progress
-	(*FromWorker)(nil),        // 146: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 147: farm.v1.WavePiece
-	(*DraftName)(nil),         // 148: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 149: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 150: farm.v1.CheckpointReply
-	(*Use)(nil),               // 151: farm.v1.Use
-	(*SlotShortage)(nil),      // 152: farm.v1.SlotShortage
-	(*Slots)(nil),             // 153: farm.v1.Slots
-	(*Hello)(nil),             // 154: farm.v1.Hello
-	(*Resources)(nil),         // 155: farm.v1.Resources
-	(*Usage)(nil),             // 156: farm.v1.Usage
-	(*LocateRequest)(nil),     // 157: farm.v1.LocateRequest
-	(*Location)(nil),          // 158: farm.v1.Location
-	(*Piece)(nil),             // 159: farm.v1.Piece
-	(*AttemptRef)(nil),        // 160: farm.v1.AttemptRef
-	(*Complete)(nil),          // 161: farm.v1.Complete
-	(*Condition)(nil),         // 162: farm.v1.Condition
-	(*Item)(nil),              // 163: farm.v1.Item
-	(*Manifest)(nil),          // 164: farm.v1.Manifest
-	(*Attachments)(nil),       // 165: farm.v1.Attachments
-	(*Executable)(nil),        // 166: farm.v1.Executable
-	(*OfferParts)(nil),        // 167: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 168: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 169: farm.v1.PutParts
-	(*PartsKept)(nil),         // 170: farm.v1.PartsKept
-	(*GetParts)(nil),          // 171: farm.v1.GetParts
-	(*PartsFound)(nil),        // 172: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 173: farm.v1.ToWorker
-	(*Instruction)(nil),       // 174: farm.v1.Instruction
-	(*Welcome)(nil),           // 175: farm.v1.Welcome
-	(*Assign)(nil),            // 176: farm.v1.Assign
-	(*StepPlace)(nil),         // 177: farm.v1.StepPlace
-	(*Dependency)(nil),        // 178: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 179: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 180: farm.v1.TimerChange
-	(*Misfit)(nil),            // 181: farm.v1.Misfit
-	(*Load)(nil),              // 182: farm.v1.Load
-	(*Shared)(nil),            // 183: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 184: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 185: farm.v1.Stamp
-	(*Access)(nil),            // 186: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 187: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 188: farm.v1.Commit
-	(*ReadVariables)(nil),     // 189: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 190: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 191: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 192: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 193: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 194: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 195: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 196: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 197: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 198: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 199: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 200: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 201: farm.v1.TrustReply
-	(*Security)(nil),          // 202: farm.v1.Security
-	(*Token)(nil),             // 203: farm.v1.Token
-	(*CreateToken)(nil),       // 204: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 205: farm.v1.ListTokens
-	(*TokenList)(nil),         // 206: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 207: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 208: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 209: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 210: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 211: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 212: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 213: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 214: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 215: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 216: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 217: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 218: farm.v1.BackupData
-	(*OpenStep)(nil),          // 219: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 220: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 221: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 222: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 223: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 224: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 225: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 226: farm.v1.ListLoops
-	(*Step)(nil),              // 227: farm.v1.Step
-	(*LoopList)(nil),          // 228: farm.v1.LoopList
-	nil,                       // 229: farm.v1.Work.ArgsEntry
-	nil,                       // 230: farm.v1.Work.FilesEntry
-	nil,                       // 231: farm.v1.Submit.ResourcesEntry
-	nil,                       // 232: farm.v1.JobSpec.FilesEntry
-	nil,                       // 233: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 234: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 235: farm.v1.Overview.TasksEntry
-	nil,                       // 236: farm.v1.TaskWork.FilesEntry
-	nil,                       // 237: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 238: farm.v1.Resources.CountedEntry
-	nil,                       // 239: farm.v1.Step.ObstaclesEntry
+	(*Replay)(nil),            // 10: farm.v1.Replay
+	(*Work)(nil),              // 11: farm.v1.Work
+	(*NamedFile)(nil),         // 12: farm.v1.NamedFile
+	(*LeftFiles)(nil),         // 13: farm.v1.LeftFiles
+	(*Submit)(nil),            // 14: farm.v1.Submit
+	(*RetryTask)(nil),         // 15: farm.v1.RetryTask
+	(*DropTask)(nil),          // 16: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 17: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 18: farm.v1.Refusals
+	(*Refusal)(nil),           // 19: farm.v1.Refusal
+	(*Schedule)(nil),          // 20: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 21: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 22: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 23: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 24: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 25: farm.v1.ChangeSchedule
+	(*Deployment)(nil),        // 26: farm.v1.Deployment
+	(*Signature)(nil),         // 27: farm.v1.Signature
+	(*ReadObject)(nil),        // 28: farm.v1.ReadObject
+	(*ListMethods)(nil),       // 29: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 30: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 31: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 32: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 33: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 34: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 35: farm.v1.Unique
+	(*ListQueues)(nil),        // 36: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 37: farm.v1.SetQueue
+	(*Rate)(nil),              // 38: farm.v1.Rate
+	(*QueueList)(nil),         // 39: farm.v1.QueueList
+	(*Queue)(nil),             // 40: farm.v1.Queue
+	(*QueueKey)(nil),          // 41: farm.v1.QueueKey
+	(*Wait)(nil),              // 42: farm.v1.Wait
+	(*Cancel)(nil),            // 43: farm.v1.Cancel
+	(*Hear)(nil),              // 44: farm.v1.Hear
+	(*Detach)(nil),            // 45: farm.v1.Detach
+	(*GetTask)(nil),           // 46: farm.v1.GetTask
+	(*ListTasks)(nil),         // 47: farm.v1.ListTasks
+	(*GetKey)(nil),            // 48: farm.v1.GetKey
+	(*SetKey)(nil),            // 49: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 50: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 51: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 52: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 53: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 54: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 55: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 56: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 57: farm.v1.ImportNamespace
+	(*RestoredTimer)(nil),     // 58: farm.v1.RestoredTimer
+	(*CheckCode)(nil),         // 59: farm.v1.CheckCode
+	(*Findings)(nil),          // 60: farm.v1.Findings
+	(*Finding)(nil),           // 61: farm.v1.Finding
+	(*OpenJob)(nil),           // 62: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 63: farm.v1.JobSpec
+	(*Here)(nil),              // 64: farm.v1.Here
+	(*FileID)(nil),            // 65: farm.v1.FileID
+	(*SealJob)(nil),           // 66: farm.v1.SealJob
+	(*GetJob)(nil),            // 67: farm.v1.GetJob
+	(*LimitJob)(nil),          // 68: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 69: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 70: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 71: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 72: farm.v1.JobLimits
+	(*Receipt)(nil),           // 73: farm.v1.Receipt
+	(*ListJobs)(nil),          // 74: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 75: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 76: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 77: farm.v1.StopWorker
+	(*Task)(nil),              // 78: farm.v1.Task
+	(*AttemptLog)(nil),        // 79: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 80: farm.v1.TaskError
+	(*Outcome)(nil),           // 81: farm.v1.Outcome
+	(*SlowStep)(nil),          // 82: farm.v1.SlowStep
+	(*InputError)(nil),        // 83: farm.v1.InputError
+	(*FailureList)(nil),       // 84: farm.v1.FailureList
+	(*Failure)(nil),           // 85: farm.v1.Failure
+	(*TaskList)(nil),          // 86: farm.v1.TaskList
+	(*InputRange)(nil),        // 87: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 88: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 89: farm.v1.GetActivity
+	(*Activity)(nil),          // 90: farm.v1.Activity
+	(*CountCalls)(nil),        // 91: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 92: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 93: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 94: farm.v1.GetOverview
+	(*Overview)(nil),          // 95: farm.v1.Overview
+	(*QueueActivity)(nil),     // 96: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 97: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 98: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 99: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 100: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 101: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 102: farm.v1.GetWork
+	(*TaskWork)(nil),          // 103: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 104: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 105: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 106: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 107: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 108: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 109: farm.v1.Variable
+	(*NamespaceList)(nil),     // 110: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 111: farm.v1.Namespace
+	(*History)(nil),           // 112: farm.v1.History
+	(*Version)(nil),           // 113: farm.v1.Version
+	(*ListMessages)(nil),      // 114: farm.v1.ListMessages
+	(*MessageList)(nil),       // 115: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 116: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 117: farm.v1.Declaration
+	(*Job)(nil),               // 118: farm.v1.Job
+	(*JobWorker)(nil),         // 119: farm.v1.JobWorker
+	(*Straggler)(nil),         // 120: farm.v1.Straggler
+	(*JobWait)(nil),           // 121: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 122: farm.v1.RemoveJob
+	(*JobList)(nil),           // 123: farm.v1.JobList
+	(*Status)(nil),            // 124: farm.v1.Status
+	(*Retention)(nil),         // 125: farm.v1.Retention
+	(*QueueRetention)(nil),    // 126: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 127: farm.v1.Cautions
+	(*Problem)(nil),           // 128: farm.v1.Problem
+	(*LimitUsage)(nil),        // 129: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 130: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 131: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 132: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 133: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 134: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 135: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 136: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 137: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 138: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 139: farm.v1.TidyReply
+	(*Mark)(nil),              // 140: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 141: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 142: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 143: farm.v1.WatchRequest
+	(*Event)(nil),             // 144: farm.v1.Event
+	(*Output)(nil),            // 145: farm.v1.Output
+	(*Progress)(nil),          // 146: farm.v1.Progress
+	(*FromWorker)(nil),        // 147: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 148: farm.v1.WavePiece
+	(*DraftName)(nil),         // 149: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 150: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 151: farm.v1.CheckpointReply
+	(*Use)(nil),               // 152: farm.v1.Use
+	(*SlotShortage)(nil),      // 153: farm.v1.SlotShortage
+	(*Slots)(nil),             // 154: farm.v1.Slots
+	(*Hello)(nil),             // 155: farm.v1.Hello
+	(*Resources)(nil),         // 156: farm.v1.Resources
+	(*Usage)(nil),             // 157: farm.v1.Usage
+	(*LocateRequest)(nil),     // 158: farm.v1.LocateRequest
+	(*Location)(nil),          // 159: farm.v1.Location
+	(*Piece)(nil),             // 160: farm.v1.Piece
+	(*AttemptRef)(nil),        // 161: farm.v1.AttemptRef
+	(*Complete)(nil),          // 162: farm.v1.Complete
+	(*Condition)(nil),         // 163: farm.v1.Condition
+	(*Item)(nil),              // 164: farm.v1.Item
+	(*Manifest)(nil),          // 165: farm.v1.Manifest
+	(*Attachments)(nil),       // 166: farm.v1.Attachments
+	(*Executable)(nil),        // 167: farm.v1.Executable
+	(*OfferParts)(nil),        // 168: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 169: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 170: farm.v1.PutParts
+	(*PartsKept)(nil),         // 171: farm.v1.PartsKept
+	(*GetParts)(nil),          // 172: farm.v1.GetParts
+	(*PartsFound)(nil),        // 173: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 174: farm.v1.ToWorker
+	(*Instruction)(nil),       // 175: farm.v1.Instruction
+	(*Welcome)(nil),           // 176: farm.v1.Welcome
+	(*Assign)(nil),            // 177: farm.v1.Assign
+	(*StepPlace)(nil),         // 178: farm.v1.StepPlace
+	(*Dependency)(nil),        // 179: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 180: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 181: farm.v1.TimerChange
+	(*Misfit)(nil),            // 182: farm.v1.Misfit
+	(*Load)(nil),              // 183: farm.v1.Load
+	(*Shared)(nil),            // 184: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 185: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 186: farm.v1.Stamp
+	(*Access)(nil),            // 187: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 188: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 189: farm.v1.Commit
+	(*ReadVariables)(nil),     // 190: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 191: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 192: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 193: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 194: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 195: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 196: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 197: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 198: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 199: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 200: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 201: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 202: farm.v1.TrustReply
+	(*Security)(nil),          // 203: farm.v1.Security
+	(*Token)(nil),             // 204: farm.v1.Token
+	(*CreateToken)(nil),       // 205: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 206: farm.v1.ListTokens
+	(*TokenList)(nil),         // 207: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 208: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 209: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 210: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 211: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 212: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 213: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 214: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 215: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 216: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 217: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 218: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 219: farm.v1.BackupData
+	(*OpenStep)(nil),          // 220: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 221: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 222: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 223: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 224: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 225: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 226: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 227: farm.v1.ListLoops
+	(*Step)(nil),              // 228: farm.v1.Step
+	(*LoopList)(nil),          // 229: farm.v1.LoopList
+	nil,                       // 230: farm.v1.Work.ArgsEntry
+	nil,                       // 231: farm.v1.Work.FilesEntry
+	nil,                       // 232: farm.v1.Submit.ResourcesEntry
+	nil,                       // 233: farm.v1.JobSpec.FilesEntry
+	nil,                       // 234: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 235: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 236: farm.v1.Overview.TasksEntry
+	nil,                       // 237: farm.v1.TaskWork.FilesEntry
+	nil,                       // 238: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 239: farm.v1.Resources.CountedEntry
+	nil,                       // 240: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	8,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
-	13,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	41,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	42,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	45,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	46,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	87,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	93,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	98,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	101, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	103, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	88,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	90,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	44,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	107, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	113, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	219, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	220, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	221, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	226, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
-	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	50,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	51,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	52,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	53,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	189, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	188, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	58,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	61,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	65,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	66,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	68,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	67,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	121, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	72,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	73,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	69,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	70,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	74,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	35,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	36,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	14,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	15,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	21,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	22,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	23,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	24,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	30,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	31,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	28,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	27,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
-	32,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	33,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	75,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	76,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	204, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	205, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	207, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	209, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	208, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	210, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	213, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	214, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	215, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	216, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	129, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	130, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	14,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
+	42,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	43,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	46,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	47,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	88,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	94,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	99,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	102, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	104, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	89,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	91,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	45,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	44,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	108, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	114, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	220, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	221, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	222, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	227, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	48,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	49,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	50,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	51,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	52,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	53,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	54,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	55,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	56,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	57,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	190, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	189, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	59,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	62,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	66,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	67,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	69,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	68,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	122, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	73,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	74,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	70,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	71,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	75,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	36,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	37,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	15,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	16,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	22,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	23,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	24,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	25,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	31,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	32,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	29,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	28,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
+	33,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	34,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	76,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	77,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	17,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	205, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	206, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	208, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	210, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	209, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	211, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	214, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	215, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	216, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	217, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	130, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	131, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	77,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	85,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	94,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	99,  // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	102, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	104, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	89,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	91,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	114, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	227, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	228, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	108, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	190, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	109, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	110, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	111, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
-	59,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	117, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	122, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	83,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	72,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	123, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
-	38,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	19,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	20,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	25,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	140, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	202, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	206, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	211, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	78,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	86,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	95,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	100, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	103, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	105, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	90,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	92,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	115, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	228, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	229, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	109, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	191, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	110, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	111, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	112, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	60,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	118, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	123, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	84,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	73,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	124, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	39,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	20,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	21,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	26,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	30,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	141, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	18,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	203, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	207, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	212, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	229, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	230, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	86,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
-	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	231, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	165, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	19,  // 123: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	19,  // 124: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	13,  // 125: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	25,  // 126: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	26,  // 127: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	25,  // 128: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	25,  // 129: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	30,  // 130: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	37,  // 131: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	37,  // 132: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	39,  // 133: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	164, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	163, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	57,  // 139: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	13,  // 140: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	60,  // 141: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	62,  // 142: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	232, // 143: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	165, // 144: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	233, // 145: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	63,  // 146: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	64,  // 147: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	64,  // 148: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	79,  // 149: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	126, // 150: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	82,  // 151: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	82,  // 152: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	164, // 153: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	164, // 154: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	145, // 155: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	78,  // 156: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	13,  // 157: farm.v1.Task.options:type_name -> farm.v1.Submit
-	164, // 158: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	234, // 159: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	11,  // 160: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	12,  // 161: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	81,  // 162: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	79,  // 163: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	156, // 164: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	79,  // 165: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	82,  // 166: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	82,  // 167: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	164, // 168: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	12,  // 169: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	81,  // 170: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	79,  // 171: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	84,  // 172: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	79,  // 173: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	77,  // 174: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	86,  // 175: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	46,  // 176: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	77,  // 177: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	77,  // 178: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	77,  // 179: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	77,  // 180: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	92,  // 181: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	235, // 182: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	95,  // 183: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	96,  // 184: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	96,  // 185: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	96,  // 186: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	96,  // 187: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	96,  // 188: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	97,  // 189: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	96,  // 190: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	119, // 191: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	100, // 192: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	156, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	10,  // 194: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	236, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	165, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	105, // 197: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	106, // 198: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	164, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	110, // 200: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	115, // 201: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	116, // 202: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	163, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	112, // 204: farm.v1.History.versions:type_name -> farm.v1.Version
-	77,  // 205: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	237, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	77,  // 207: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	62,  // 208: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	71,  // 209: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	120, // 210: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	119, // 211: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	118, // 212: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	117, // 213: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	131, // 214: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	140, // 215: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 216: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	202, // 217: farm.v1.Status.security:type_name -> farm.v1.Security
-	127, // 218: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	124, // 219: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	125, // 220: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	139, // 221: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	192, // 222: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	128, // 223: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	132, // 224: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	155, // 225: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	155, // 226: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	141, // 227: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	144, // 228: farm.v1.Event.output:type_name -> farm.v1.Output
-	145, // 229: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	77,  // 230: farm.v1.Event.task:type_name -> farm.v1.Task
-	154, // 231: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	161, // 232: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	160, // 233: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	160, // 234: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	144, // 235: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	145, // 236: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	153, // 237: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	149, // 238: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	151, // 239: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	148, // 240: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	147, // 241: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	164, // 242: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 243: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	164, // 244: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 245: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	160, // 246: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	160, // 247: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	155, // 248: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	238, // 249: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 250: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	163, // 251: farm.v1.Complete.put:type_name -> farm.v1.Item
-	80,  // 252: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 253: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	180, // 254: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	181, // 255: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	186, // 256: farm.v1.Complete.access:type_name -> farm.v1.Access
-	162, // 257: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	164, // 258: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	156, // 259: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	164, // 260: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	164, // 261: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	166, // 262: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	164, // 263: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	164, // 264: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	164, // 265: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	164, // 266: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	164, // 267: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 268: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 269: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 270: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	174, // 271: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	175, // 272: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	176, // 273: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	160, // 274: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	160, // 275: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	160, // 276: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	160, // 277: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	150, // 278: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	175, // 279: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	148, // 280: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	147, // 281: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	62,  // 282: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	182, // 283: farm.v1.Assign.load:type_name -> farm.v1.Load
-	183, // 284: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	164, // 285: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	178, // 286: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	179, // 287: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	155, // 288: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	165, // 289: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	177, // 290: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	164, // 291: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	163, // 292: farm.v1.Load.items:type_name -> farm.v1.Item
-	184, // 293: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	160, // 294: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	185, // 295: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	163, // 296: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	185, // 297: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	187, // 298: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 299: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	163, // 300: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	186, // 301: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 302: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	185, // 303: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	185, // 304: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	191, // 305: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	108, // 306: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 307: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	192, // 308: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	192, // 309: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 310: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	9,   // 311: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	203, // 312: farm.v1.Security.token:type_name -> farm.v1.Token
-	203, // 313: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	203, // 314: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	212, // 315: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 316: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 317: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	222, // 318: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	224, // 319: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	225, // 320: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	164, // 321: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	224, // 322: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	223, // 323: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	239, // 324: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	77,  // 325: farm.v1.Step.failed:type_name -> farm.v1.Task
-	227, // 326: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	227, // 327: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 328: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 329: farm.v1.Farm.One:input_type -> farm.v1.Call
-	142, // 330: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	217, // 331: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	146, // 332: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	157, // 333: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	159, // 334: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	167, // 335: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	169, // 336: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	171, // 337: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	133, // 338: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	171, // 339: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	135, // 340: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	137, // 341: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	193, // 342: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	194, // 343: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	198, // 344: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	195, // 345: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	196, // 346: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	200, // 347: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 348: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 349: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	143, // 350: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	218, // 351: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	173, // 352: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	158, // 353: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	159, // 354: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	168, // 355: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	170, // 356: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	172, // 357: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	134, // 358: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	172, // 359: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	136, // 360: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	138, // 361: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	131, // 362: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	199, // 363: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	199, // 364: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	199, // 365: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	197, // 366: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	201, // 367: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	348, // [348:368] is the sub-list for method output_type
-	328, // [328:348] is the sub-list for method input_type
-	328, // [328:328] is the sub-list for extension type_name
-	328, // [328:328] is the sub-list for extension extendee
-	0,   // [0:328] is the sub-list for field type_name
+	10,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
+	230, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	49,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	231, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	87,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	12,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 116: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	11,  // 117: farm.v1.Submit.work:type_name -> farm.v1.Work
+	35,  // 118: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	232, // 119: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	166, // 120: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	19,  // 121: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	9,   // 122: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	14,  // 123: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	20,  // 124: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	20,  // 125: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	14,  // 126: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	26,  // 127: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	27,  // 128: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	26,  // 129: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	26,  // 130: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	31,  // 131: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	38,  // 132: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	38,  // 133: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	40,  // 134: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	38,  // 135: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	38,  // 136: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	41,  // 137: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	165, // 138: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	164, // 139: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	58,  // 140: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	14,  // 141: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	61,  // 142: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	63,  // 143: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	233, // 144: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	166, // 145: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	234, // 146: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	64,  // 147: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	65,  // 148: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	65,  // 149: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	80,  // 150: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	127, // 151: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	83,  // 152: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	83,  // 153: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	165, // 154: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	165, // 155: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	146, // 156: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	79,  // 157: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	14,  // 158: farm.v1.Task.options:type_name -> farm.v1.Submit
+	165, // 159: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	235, // 160: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	12,  // 161: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	13,  // 162: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	82,  // 163: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	80,  // 164: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	157, // 165: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	80,  // 166: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	83,  // 167: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	83,  // 168: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	165, // 169: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	13,  // 170: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	82,  // 171: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	80,  // 172: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	85,  // 173: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	80,  // 174: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	78,  // 175: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	87,  // 176: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	47,  // 177: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	78,  // 178: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	78,  // 179: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	78,  // 180: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	78,  // 181: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	93,  // 182: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	236, // 183: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	96,  // 184: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	97,  // 185: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	97,  // 186: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	97,  // 187: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	97,  // 188: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	97,  // 189: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	98,  // 190: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	97,  // 191: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	120, // 192: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	101, // 193: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	157, // 194: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	11,  // 195: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	237, // 196: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	166, // 197: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	106, // 198: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	107, // 199: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	165, // 200: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	111, // 201: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	116, // 202: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	117, // 203: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	164, // 204: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	113, // 205: farm.v1.History.versions:type_name -> farm.v1.Version
+	78,  // 206: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	238, // 207: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	78,  // 208: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	63,  // 209: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	72,  // 210: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	121, // 211: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	120, // 212: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	119, // 213: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	118, // 214: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	132, // 215: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	141, // 216: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	40,  // 217: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	203, // 218: farm.v1.Status.security:type_name -> farm.v1.Security
+	128, // 219: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	125, // 220: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	126, // 221: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	140, // 222: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	193, // 223: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	129, // 224: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	133, // 225: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	156, // 226: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	156, // 227: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	142, // 228: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	145, // 229: farm.v1.Event.output:type_name -> farm.v1.Output
+	146, // 230: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	78,  // 231: farm.v1.Event.task:type_name -> farm.v1.Task
+	155, // 232: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	162, // 233: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	161, // 234: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	161, // 235: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	145, // 236: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	146, // 237: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	154, // 238: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	150, // 239: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	152, // 240: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	149, // 241: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	148, // 242: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	165, // 243: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 244: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	165, // 245: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	153, // 246: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	161, // 247: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	161, // 248: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	156, // 249: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	239, // 250: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 251: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	164, // 252: farm.v1.Complete.put:type_name -> farm.v1.Item
+	81,  // 253: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	14,  // 254: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	181, // 255: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	182, // 256: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	187, // 257: farm.v1.Complete.access:type_name -> farm.v1.Access
+	163, // 258: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	165, // 259: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	157, // 260: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	165, // 261: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	165, // 262: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	167, // 263: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	165, // 264: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	165, // 265: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	165, // 266: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	165, // 267: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	165, // 268: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 269: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 270: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 271: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	175, // 272: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	176, // 273: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	177, // 274: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	161, // 275: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	161, // 276: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	161, // 277: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	161, // 278: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	151, // 279: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	176, // 280: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	149, // 281: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	148, // 282: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	63,  // 283: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	183, // 284: farm.v1.Assign.load:type_name -> farm.v1.Load
+	184, // 285: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	165, // 286: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	179, // 287: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	180, // 288: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	156, // 289: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	166, // 290: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	178, // 291: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	165, // 292: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	164, // 293: farm.v1.Load.items:type_name -> farm.v1.Item
+	185, // 294: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	161, // 295: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	186, // 296: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	164, // 297: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	186, // 298: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	188, // 299: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	49,  // 300: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	164, // 301: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	187, // 302: farm.v1.Commit.access:type_name -> farm.v1.Access
+	48,  // 303: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	186, // 304: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	186, // 305: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	192, // 306: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	109, // 307: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 308: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	193, // 309: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	193, // 310: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 311: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	9,   // 312: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	204, // 313: farm.v1.Security.token:type_name -> farm.v1.Token
+	204, // 314: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	204, // 315: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	213, // 316: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	14,  // 317: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 318: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	223, // 319: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	225, // 320: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	226, // 321: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	165, // 322: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	225, // 323: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	224, // 324: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	240, // 325: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	78,  // 326: farm.v1.Step.failed:type_name -> farm.v1.Task
+	228, // 327: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	228, // 328: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 329: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 330: farm.v1.Farm.One:input_type -> farm.v1.Call
+	143, // 331: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	218, // 332: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	147, // 333: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	158, // 334: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	160, // 335: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	168, // 336: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	170, // 337: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	172, // 338: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	134, // 339: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	172, // 340: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	136, // 341: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	138, // 342: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	194, // 343: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	195, // 344: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	199, // 345: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	196, // 346: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	197, // 347: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	201, // 348: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 349: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 350: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	144, // 351: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	219, // 352: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	174, // 353: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	159, // 354: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	160, // 355: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	169, // 356: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	171, // 357: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	173, // 358: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	135, // 359: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	173, // 360: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	137, // 361: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	139, // 362: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	132, // 363: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	200, // 364: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	200, // 365: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	200, // 366: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	198, // 367: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	202, // 368: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	349, // [349:369] is the sub-list for method output_type
+	329, // [329:349] is the sub-list for method input_type
+	329, // [329:329] is the sub-list for extension type_name
+	329, // [329:329] is the sub-list for extension extendee
+	0,   // [0:329] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23874,18 +23973,18 @@ func file_farm_proto_init() {
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[34].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[58].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[62].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[112].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[138].OneofWrappers = []any{
+	file_farm_proto_msgTypes[32].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[35].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[59].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[63].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[113].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[139].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[169].OneofWrappers = []any{
+	file_farm_proto_msgTypes[170].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -23900,14 +23999,14 @@ func file_farm_proto_init() {
 		(*Instruction_DroppedDraft)(nil),
 		(*Instruction_Piece)(nil),
 	}
-	file_farm_proto_msgTypes[188].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[189].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   235,
+			NumMessages:   236,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

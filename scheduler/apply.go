@@ -44,6 +44,10 @@ type Result struct {
 	Passing bool
 	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
 	JobStopped bool
+	// Leftover is set with Conflict if only a failed loop whose namespaces were removed keeps an OpenStep from beginning anew.
+	Leftover bool
+	// Anew is set with Conflict if a step or loop does not fit its receipts.
+	Anew *Anew
 }
 
 // EffectKind is a kind of action that the leader must take after a command.
@@ -124,6 +128,7 @@ func (s *State) applyDue(previous int64) {
 	s.foldMore()
 	s.wakeSteps()
 	s.steps.journals.sweep(s.Clock)
+	s.ledgers.Sweep()
 }
 
 func (s *State) expireRatesAndLifetimes() {
@@ -188,7 +193,7 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.steps.journals.nextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.remains() {
+	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.remains() || s.ledgers.NeedsSweep() {
 		next(s.Clock)
 	}
 	return at
@@ -287,6 +292,8 @@ func (s *State) Step(c Command) Result {
 		r = s.replace(c)
 	case *KeepReceipt:
 		r = s.keepReceipt(c)
+	case *AdoptWork:
+		r = s.ledgers.adoptWork(s.moment())
 	case *Speculate:
 		r = s.speculate()
 	case *Tick:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/internal/chunk"
+	"farm/scheduler/internal/ledger"
 )
 
 // CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, shelves, items, chunks, files and
@@ -93,6 +94,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		return err
 	})
 	s.retention.check(each)
+	ledger.Check(each)
 	var bytes uint64
 	each(holdPrefix, func(key string, b []byte) error {
 		h := held[key]

@@ -115,7 +115,8 @@ const (
 	cmdFreeFiles        = 221
 	cmdAdvanceSprint    = 230
 	cmdStoreLoops       = 235
-	cmdNewest           = cmdStoreLoops
+	cmdAdoptWork        = 245
+	cmdNewest           = cmdAdoptWork
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -142,6 +143,8 @@ type Submit struct {
 	Step string
 	// Timers begin together with the namespace that a Patch creates. They need the level RestoredTimers.
 	Timers []RestoredTimer
+	// Naming needs the level NamespaceReceipts, unless it is zero.
+	Naming Naming
 
 	tie       *tie   // not encoded, see tiedSubmits
 	scheduled bool   // not encoded: a schedule submits the task
@@ -756,6 +759,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ReceiveFiles{Loop: r.String(), Journal: r.String(), NextBundle: r.Uint()}
 	case cmdFreeFiles:
 		return &FreeFiles{Bytes: r.Uint()}
+	case cmdAdoptWork:
+		return &AdoptWork{}
 	case cmdStoreLoops:
 		return &StoreLoops{Loops: readStrings(r)}
 	case cmdAdvanceSprint:

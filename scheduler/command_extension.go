@@ -26,7 +26,8 @@ const (
 	extDrainTimeout = 25 // WorkerHost.DrainTimeout
 	extMissed       = 28 // FireSchedule.Missed
 	extTimers       = 29 // Submit.Timers
-	extNewest       = extTimers
+	extNaming       = 36 // Submit.Naming
+	extNewest       = extNaming
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -123,6 +124,9 @@ func (c *Submit) appendExtension(b []byte) []byte {
 	if len(c.Timers) > 0 {
 		w.put(extTimers, appendRestoredTimers(nil, c.Timers))
 	}
+	if c.Naming != (Naming{}) {
+		w.put(extNaming, c.Naming.append(nil))
+	}
 	return w.out
 }
 
@@ -139,6 +143,9 @@ func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 	case extTimers:
 		c.Timers = readRestoredTimers(value)
 		return len(c.Timers) > 0
+	case extNaming:
+		c.Naming = readNaming(value)
+		return c.Naming != Naming{}
 	default:
 		return false
 	}

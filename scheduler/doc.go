@@ -23,6 +23,10 @@
 //	access      the keys of the nodes, the tokens and their rights, and the audit log
 //	retention   finished tasks and jobs, until they expire or a limit displaces them
 //
+// A fifth one joins tasks and steps to the content of namespaces:
+//
+//	ledgers     the receipts that work with a chosen ID leaves there
+//
 // Smaller parts keep one list or count each. Those with records load and write them.
 //
 //	tasks           the tasks by their ID
@@ -93,6 +97,7 @@
 //	steps, journal           steps, loops and stretches, and the output that loops keep
 //	worker, queue, schedule  the workers, the limits of queues, and tasks that recur
 //	namespace, deployment    the contexts, and the programs that they run
+//	ledger                   the receipts of namespaces, by which a script can start again
 //	blob, checkpoint         large values and files, and the saved progress of attempts
 //	access, receipt          rights, and the notes that make requests repeatable
 //	retention, observer      finished tasks, and the events for their index

@@ -474,6 +474,8 @@ const (
 	endedTimers = 12
 	// RestoredTimers is the level from which an import can bring timers. See namespace_timers_restore.go.
 	RestoredTimers = 12
+	// NamespaceReceipts is the level from which AdoptWork can let named work leave receipts. See ledger.go.
+	NamespaceReceipts = 12
 )
 
 // RaiseLevel raises the feature level.

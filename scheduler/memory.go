@@ -109,7 +109,7 @@ func (s *State) Memory() LimitUsage {
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * keyMemory
-	return s.memory.tasks + s.steps.memory + s.memoryOfJobs() + s.namespaces.footprint() + uint64(keys) + s.retention.kept.wantedMemory
+	return s.memory.tasks + s.steps.memory + s.memoryOfJobs() + s.namespaces.footprint() + uint64(keys) + s.retention.kept.wantedMemory + s.ledgers.Memory
 }
 
 func (s *State) memoryOfJobs() uint64 { return s.memory.jobs + uint64(len(s.jobs.open)*jobMemory) }

@@ -19,7 +19,7 @@ import (
 // keepsSetup returns the time until which a due entry stays on the setupShelf, or 0. It is then due
 // again, because its loop can have continued or ended meanwhile.
 func (r *retentionStore) keepsSetup(l *listed, at moment) (until int64) {
-	if at.level < restartedScripts || !r.steps.hasLoops() || !l.mayBeSetup() {
+	if at.level < restartedScripts || !r.steps.hasMarks() || !l.mayBeSetup() {
 		return 0
 	}
 	t := r.task(l.id)

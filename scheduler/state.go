@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/ledger"
 	"farm/scheduler/internal/placement"
 )
 
@@ -84,6 +85,7 @@ type State struct {
 	namespaces namespaceStore
 	access     accessControl
 	retention  retentionStore
+	ledgers    ledgers
 
 	// Live tasks, and the places in which they wait.
 	tasks        taskTable
@@ -216,6 +218,7 @@ func Load(rec Records) (*State, error) {
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)
 	each(trailPrefix, s.namespaces.loadTrail)
+	each(adoptionKey, s.steps.adoption.load)
 	each(openStepPrefix, s.steps.load)
 	each(stepTotalsKey, s.steps.loadTotals)
 	each(journalExpiryPrefix, s.steps.journals.loadExpiry)
@@ -242,7 +245,7 @@ func Load(rec Records) (*State, error) {
 		}
 		return e
 	})
-	if err != nil {
+	if err = cmp.Or(err, s.ledgers.Load()); err != nil {
 		return nil, err
 	}
 	if err := s.loadLive(live); err != nil {
@@ -307,7 +310,7 @@ func emptyState(rec Records) *State {
 		placement:    p,
 		pulled:       map[*NamespaceRecord]*TaskRecord{},
 		tasks:        taskTable{rec: rec, byID: map[string]*TaskRecord{}},
-		live:         liveList{folds: map[string]int{}, descendants: map[string]int{}},
+		live:         liveList{folds: map[string]int{}, descendants: map[string]int{}, byAuthor: map[string]int{}},
 		jobs:         jobTable{rec: rec, open: map[string]*Job{}},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
@@ -326,6 +329,8 @@ func emptyState(rec Records) *State {
 	s.footholds = footholds{draftHolders: &s.holders, placement: p, tokens: &s.access.tokens, health: &s.health,
 		deployments: &s.deployments, counters: &s.counters}
 	s.cutter = roundCutter{draftHolders: &s.holders, live: &s.live, checkpoints: &s.checkpoints, counters: &s.counters}
+	s.ledgers = ledgers{Store: ledger.NewStore(rec), rec: rec, tasks: s.tasks, steps: &s.steps, retention: &s.retention, namespaces: &s.namespaces,
+		live: &s.live, deployments: &s.deployments, memory: &s.memory, gate: &s.gate, counters: &s.counters}
 	s.Level = FirstLevel
 	return s
 }
@@ -504,6 +509,7 @@ func (s *State) Settle() {
 	s.namespaces.settle()
 	s.workers.settle()
 	s.steps.settle()
+	s.ledgers.Settle()
 	for _, j := range s.jobs.dirty {
 		j.dirty = false
 		if j.Finished == 0 {
@@ -521,7 +527,7 @@ func (s *State) Settle() {
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
 	return len(s.dirtyTasks) + len(s.steps.dirty) + len(s.namespaces.dirty) + len(s.jobs.dirty) + len(s.workers.dirty) +
-		len(s.retention.shelves.dirty) + s.placement.Unsettled()
+		len(s.retention.shelves.dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
 }
 
 // touch marks a live task that the current command changes.

@@ -33,9 +33,7 @@ import (
 //	steps_undo.go    an undo keeps the messages of senders that it does not restore
 //	steps_trail.go   namespaces keep their content from before the last steps
 //	steps_repair.go  an undo takes back the repairs of a loop too
-//	steps_marks.go   a loop marks its namespaces for a script that starts again
-//	steps_setups.go  the mark tells a repeated setup from other work
-//	steps_changes.go the mark lists the variables that other work has changed
+//	steps_marks.go   the rules of earlier levels for a script that starts again; ledger.go has the present ones
 //	steps_store.go   the records
 //
 // A step is open, and in memory, while it has live tasks or expects some. An event only changes
@@ -63,6 +61,7 @@ const (
 	memberReset                           // it was set, restored or removed after such a change
 	memberVoted                           // it wants the loop to end after this round
 	memberRemoved                         // a method of the step has removed it
+	memberReceipt                         // the step has left a receipt there, see ledger.go
 )
 
 // stepRecord is a plain step or a loop.
@@ -80,6 +79,7 @@ type stepRecord struct {
 	exit     exitPlan
 	cut      cut
 	steering steering
+	trace    stepTrace
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
@@ -245,6 +245,7 @@ func (s *State) advanceStep(x *stepRecord) {
 	switch {
 	case s.steps.open[x.id] != x: // it was removed
 	case x.isOver(s.Clock):
+		s.ledgers.saveRounds(x)
 		x.releaseCode(&s.blobs, s.Clock)
 		s.steps.close(x, s.Clock)
 	case !s.mayDo(stepping), x.stretch.phase == committing:

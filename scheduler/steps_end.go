@@ -72,6 +72,9 @@ func (s *State) changeStep(c *ChangeStep) Result {
 		if !x.isLoop() {
 			x.undoneBy = s.access.actor
 		}
+		if x.undone {
+			s.ledgers.beginUndo(x)
+		}
 	}
 	return Result{Code: OK}
 }
@@ -206,6 +209,7 @@ func (s *State) endTasksOf(x *stepRecord) {
 			s.steps.removeMarks(x)
 		}
 		if !x.undone {
+			s.ledgers.saveRounds(x)
 			x.releaseCode(&s.blobs, s.Clock)
 			s.steps.remove(x)
 		}

@@ -7,8 +7,8 @@ import (
 	"farm/internal/wire"
 )
 
-// From the level restartedScripts on, a loop leaves a mark in each namespace of its group. The mark
-// serves a script that starts again from the top:
+// From the level restartedScripts until AdoptWork, a loop leaves a mark in each namespace of its group. So these
+// rules serve only the replay of logs, and farms with a node of release 0.11. The mark is for a script that starts again:
 //
 //	steps_overwrite.go   it shows whether other work has overwritten the loop's variables
 //	steps_setups.go      it tells a repeated setup from other work
@@ -62,8 +62,10 @@ type markedVariable struct {
 // opened returns counters.Order at the newest command that has begun or continued a loop.
 func (x *stepRecord) opened() uint64 { return max(x.serial, x.continued) }
 
-// hasLoops reports whether the farm remembers a loop. Other farms need not look for marks.
-func (l *stepStore) hasLoops() bool { return len(l.loops) > 0 || l.closed[loopClass].bytes > 0 }
+// hasMarks reports whether the farm remembers a loop, and has not replaced the marks by receipts.
+func (l *stepStore) hasMarks() bool {
+	return l.adoption.keepsMarks() && (len(l.loops) > 0 || l.closed[loopClass].bytes > 0)
+}
 
 // marksIn returns a copy of the marks in a namespace. It panics if their record is damaged.
 func (l *stepStore) marksIn(namespace string) []*loopMark {
@@ -98,7 +100,7 @@ func withMark(marks []*loopMark, x *stepRecord, position int) []*loopMark {
 // markForPart marks a namespace in the first round. A namespace that the loop never changes needs
 // the mark too, or its setup would expire.
 func (l *stepStore) markForPart(x *stepRecord, position int, level uint64) {
-	if level < restartedScripts || x.round != 1 {
+	if level < restartedScripts || x.round != 1 || !l.adoption.keepsMarks() {
 		return
 	}
 	name := x.group[position]

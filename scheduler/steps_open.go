@@ -57,22 +57,29 @@ func (s *State) openStep(c *OpenStep) Result {
 	if r := storeEveryAllowed(c, c.Task, s.Level); r.Code != OK {
 		return r
 	}
-	x := s.steps.find(c.ID)
-	switch {
-	case x == nil || (!c.Resume && x.hasLeftNothing(s.tasks)):
-		return s.beginStep(c, x)
+	replay := s.ledgers.replayOf(c)
+	r := replay.prepare(s.access.actor, s.moment())
+	switch x := s.steps.find(c.ID); {
+	case r.Code != OK:
+	case x == nil || (!c.Resume && !replay.hasLeftReceipts() && x.hasLeftNothing(s.tasks)):
+		r = s.beginStep(c, x)
 	case x.isUndoneForGood():
-		return refuse(Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
+		r = refuse(Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
 	case x.ending:
-		return refuse(Conflict, "loop %s is being removed: try again", c.ID)
+		r = refuse(Conflict, "loop %s is being removed: try again", c.ID)
 	case x.isLoop() && c.Rounds == 0:
-		return refuse(Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", c.ID, x.rounds)
+		r = refuse(Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", c.ID, x.rounds)
 	case x.isLoop():
-		return s.repeatLoop(c, x)
+		r = s.repeatLoop(c, x)
 	case c.Rounds > 0:
-		return refuse(Conflict, "step %s exists without rounds: use another ID for the loop", c.ID)
+		r = refuse(Conflict, "step %s exists without rounds: use another ID for the loop", c.ID)
+	default:
+		r = s.repeatStep(c, x)
 	}
-	return s.repeatStep(c, x)
+	if r.Code == OK || r.Code == Duplicate {
+		replay.follow(s.Token(s.access.actor), s.moment())
+	}
+	return r
 }
 
 // check checks the command without the state.

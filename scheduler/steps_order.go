@@ -2,8 +2,10 @@ package scheduler
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
+	"farm/internal/work/source"
 	"farm/scheduler/internal/heap"
 )
 
@@ -85,6 +87,9 @@ func (s *State) withholds(t *TaskRecord) bool {
 	if mustWait && !x.isLoop() {
 		position, inGroup := x.positions[t.Namespace]
 		mustWait = inGroup && (x.held[position] != nil || !x.partAdmits(position, s.tasks, &s.namespaces, s.Level))
+		if inGroup && !mustWait && s.steps.missesPart(x, t, s.tasks) {
+			mustWait, x.gates = true, append(x.gates, position)
+		}
 	}
 	if mustWait {
 		s.withhold(x, t)
@@ -246,9 +251,37 @@ func (x *stepRecord) partAdmits(position int, tasks taskTable, namespaces *names
 func (s *State) admitBehindParts(x *stepRecord) {
 	for _, position := range x.gates {
 		for x.held[position] != nil && s.mayDo(stepping) && x.partAdmits(position, s.tasks, &s.namespaces, s.Level) {
-			s.admit(x.firstHeld(position))
+			t := x.firstHeld(position)
+			if !s.steps.missesPart(x, t, s.tasks) {
+				s.admit(t)
+				continue
+			}
+			s.entry.spend(stepping, t)
+			s.fail(t, source.Dependency, fmt.Sprintf("step %s has not succeeded in %s, so its messages wait for the command that completes it", x.id, t.Namespace))
 		}
 	}
+}
+
+// holdsBackMessages reports whether a plain step is part of a script, which must give the same result after any interruption.
+func (l *stepStore) holdsBackMessages(x *stepRecord) bool {
+	return l.adoption.hasBegun() && isChosen(x.id)
+}
+
+// missesPart reports whether a message to a member must not run, because the part there has failed, was cancelled
+// or has not come. A withheld message would block its namespace for ever. So it fails, and the next command of
+// the step revives it. A request or a reply cannot fail without an effect, so it runs.
+func (l *stepStore) missesPart(x *stepRecord, t *TaskRecord, tasks taskTable) bool {
+	position := x.positions[t.Namespace]
+	if x.members[position]&partSucceeded != 0 || t.Source() != source.Message || !l.holdsBackMessages(x) {
+		return false
+	}
+	part := tasks.find(x.partID(0, position))
+	return part == nil || part.State == Failed || part.State == Cancelled
+}
+
+// hasMissedPart reports whether a message has failed because of missesPart.
+func (t *TaskRecord) hasMissedPart() bool {
+	return t.State == Failed && t.failure().kind == source.Dependency && len(t.timing().After) == 0
 }
 
 // seal ends the wait for parts that the client has not submitted.

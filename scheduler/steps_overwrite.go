@@ -2,12 +2,9 @@ package scheduler
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
-
-	"farm/internal/chunk"
 )
 
 // A loop keeps its round, and its namespaces keep the results of the rounds. Other work can
@@ -25,25 +22,6 @@ import (
 //
 // A loop that still runs builds on a reset value at once. So the reset counts until other work
 // changes the variable again, or until a command has continued the loop in spite of the warning.
-
-// contentSum identifies the stored value of an item. It is 0 for an item that does not exist.
-type contentSum uint64
-
-// sumOf returns the sum of an item, which can be nil.
-func sumOf(it *Item) contentSum {
-	if it == nil {
-		return 0
-	}
-	if it.Manifest != nil {
-		return sumOfBytes(it.Manifest.AppendTo(nil))
-	}
-	return sumOfBytes(it.Value)
-}
-
-func sumOfBytes(b []byte) contentSum {
-	hash := chunk.HashOf(b)
-	return contentSum(binary.BigEndian.Uint64(hash[:]) | 1)
-}
 
 // sumOfItem returns the sum of the present content of an item.
 func (d *namespaceStore) sumOfItem(namespace, key string) contentSum {
@@ -65,7 +43,7 @@ func (c *Delta) outcomeOf(key string) (it *Item, changes bool) {
 
 // followLoops updates the marks of a namespace before a task changes it.
 func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
-	if s.Level < restartedScripts || !s.steps.hasLoops() || c.Empty() {
+	if s.Level < restartedScripts || !s.steps.hasMarks() || c.Empty() {
 		return
 	}
 	marks, hasChanged := s.steps.marksIn(n.Name), false
@@ -115,7 +93,7 @@ func (m *loopMark) isSteeredBy(t *TaskRecord, c *Delta, isRunning bool) bool {
 // removalOfMarked returns the delta for followLoops before a task removes a namespace.
 func (l *stepStore) removalOfMarked(name string) *Delta {
 	removal := &Delta{}
-	if !l.hasLoops() {
+	if !l.hasMarks() {
 		return removal
 	}
 	for _, m := range l.marksIn(name) {
@@ -255,7 +233,7 @@ func (l *stepStore) precedesLoop(reset *overwrite) bool {
 // A script can reset the variables on purpose between two loops, as after a warm-up. When it starts
 // again, it must get past the first loop to reach the second.
 func (l *stepStore) variablesAllowRepeat(x *stepRecord, hasEnded bool, namespaces *namespaceStore, level uint64) Result {
-	if level < restartedScripts {
+	if level < restartedScripts || l.adoption.hasBegun() {
 		return Result{Code: OK}
 	}
 	reset := l.findReset(x, namespaces)
@@ -275,41 +253,4 @@ func (l *stepStore) variablesAllowRepeat(x *stepRecord, hasEnded bool, namespace
 		takeBack += fmt.Sprintf(` as in "farm ns restore --version %d %s"`, reset.version, reset.namespace)
 	}
 	return refuse(Conflict, cause+"to keep its rounds, %s, and repeat only the loop's command; "+again, reset.overwriter, x.id, takeBack)
-}
-
-// namedOverwrites is the number of variables that describeOverwrites names.
-const namedOverwrites = 3
-
-// describeOverwrites returns the positions at which other work has taken away the effect of a step.
-// For a loop, the text names the first variables and their tasks.
-func (l *stepStore) describeOverwrites(x *stepRecord, namespaces *namespaceStore) (positions []int, text string) {
-	var named []string
-	count := 0
-	for position, name := range x.group {
-		var m *loopMark
-		if x.isLoop() {
-			m = markOf(l.marksIn(name), x)
-		}
-		lost := m.overwritten()
-		isUnknown := m == nil || m.isPartial
-		if len(lost) > 0 || (isUnknown && namespaces.wasReset(x, position)) {
-			positions = append(positions, position)
-		}
-		for _, v := range lost[:min(len(lost), namedOverwrites-len(named))] {
-			named = append(named, fmt.Sprintf("%s in %s by task %s", strings.TrimPrefix(v.key, variablePrefix), name, v.culprit()))
-		}
-		count += len(lost)
-	}
-	if count > len(named) {
-		named = append(named, fmt.Sprintf("and %d more", count-len(named)))
-	}
-	return positions, strings.Join(named, ", ")
-}
-
-// overwritten returns the variables of a mark that other work has changed. m can be nil.
-func (m *loopMark) overwritten() []markedVariable {
-	if m == nil {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(m.variables), func(v markedVariable) bool { return v.culprit() == "" })
 }

@@ -36,16 +36,10 @@ type StepDetails struct {
 	Succeeded []int         // the part of a plain step has succeeded
 	Overtaken []int         // a message has succeeded before the part
 	Changed   []int         // an undo must restore the namespace
-	Reset     []int         // it was set, restored or removed after the step had changed it; in a loop, see Overwrites
 	Obstacles []string      // by position: the reason against an undo, or empty
 	Failed    []*TaskRecord // the first failed and cancelled tasks; at most one of a plain step
-
-	Overwrites string // names the variables of a loop that other work has changed, or is empty
-	Repaired   bool   // an undo of the loop takes back its repairs too
-
-	Changes       string // like Overwrites, but also with the variables that the loop has not changed itself
-	SetupRepeated bool   // one of these changes may come from a setup without an ID that has run again
-	KnowsSetups   bool   // the loop has begun at feature level 11 or later, so the farm can tell a setup from other changes
+	Repaired  bool          // an undo of the loop takes back its repairs too
+	RanAt     int64         // log time of its receipt in the first namespace, or 0
 }
 
 // maxListedFailures is the greatest length of StepDetails.Failed.
@@ -108,10 +102,7 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		v.CellIDs = append(v.CellIDs, x.partID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
 	}
-	v.Reset, v.Overwrites = s.steps.describeOverwrites(x, &s.namespaces)
-	v.Changes, v.SetupRepeated = s.steps.describeChanges(x)
-	v.KnowsSetups = s.steps.knowsSetups(x)
-	v.Repaired = x.repaired
+	v.Repaired, v.RanAt = x.repaired, s.Ledgers().RanAt(x.group[0], x.id)
 	if x.failed > 0 {
 		v.Failed = s.tasks.failedInStep(x, 0, maxListedFailures)
 	} else if !x.isLoop() {

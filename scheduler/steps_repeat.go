@@ -35,6 +35,9 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		x.loan.follow(c.Task, s.Level)
 		s.setStepTask(x, c.Task)
 		x.beginResume(s.Order)
+	} else if s.steps.holdsBackMessages(x) && x.trace.hasSent && x.resumeFrom == 0 {
+		x.beginResume(s.Order)
+		x.trace.revivesOnly = true
 	}
 	return Result{Code: OK}
 }

@@ -16,7 +16,9 @@ import (
 // failuresPerScan is the number of failed tasks that a step reads at once.
 const failuresPerScan = 16
 
-func (x *stepRecord) beginResume(order uint64) { x.resumed, x.resumeFrom = order, 1 }
+func (x *stepRecord) beginResume(order uint64) {
+	x.resumed, x.resumeFrom, x.trace.revivesOnly = order, 1, false
+}
 
 // resumeTasks lets a portion of the failed tasks run again.
 func (s *State) resumeTasks(x *stepRecord) {
@@ -40,6 +42,11 @@ func (s *State) resumeTasks(x *stepRecord) {
 func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	switch {
 	case t.isPart() && !x.isLoop(): // the client replaces it
+	case x.trace.revivesOnly:
+		if t.hasMissedPart() && s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK {
+			s.retention.removeRetained(t)
+			s.revive(t, "")
+		}
 	case s.steps.isSpoilt(t):
 		s.steps.repairSpoilt(t, &s.retention, s.moment())
 	case t.isPart() && !x.continuesCheckpoint(t, &s.checkpoints, s.Level):

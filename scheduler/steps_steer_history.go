@@ -21,6 +21,9 @@ const EntryChanged = "changed"
 // maxGroupChanges is the number of changes that a loop collects at once, and that it keeps beside its warnings.
 const maxGroupChanges = 8
 
+// namedChanges is the number of variables that the line of a change names.
+const namedChanges = 5
+
 // groupChange has the effects of one change so far.
 type groupChange struct {
 	author    string   // as the text names it

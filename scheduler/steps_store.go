@@ -58,6 +58,7 @@ type stepStore struct {
 
 	withheldFor map[string]int // withheld messages of loops by their receiver
 
+	adoption adoption // tells whether steps leave receipts
 	journals journalStore
 	counts   LoopCounts
 }
@@ -209,10 +210,15 @@ const stoppedLoopKeep = 50 * 365 * 24 * 3600 * second
 
 // keep returns the time for which the farm remembers a closed step.
 func (x *stepRecord) keep() int64 {
+	hasReceipt := func(flags memberFlags) bool { return flags&memberReceipt != 0 }
+	lacksPart := func(flags memberFlags) bool { return flags&partSucceeded == 0 }
+	// Only the record tells an interrupted step from one whose receipts were removed.
+	isInterrupted := !x.undone && slices.ContainsFunc(x.members, hasReceipt) && slices.ContainsFunc(x.members, lacksPart)
 	switch {
-	case !x.isLoop():
+	case !x.isLoop() && isInterrupted:
+	case !x.isLoop() && !x.trace.escaped:
 		return Retention
-	case x.undone || x.hasSucceeded():
+	case !x.isLoop(), x.undone, x.hasSucceeded():
 		return MaxKeep
 	}
 	return stoppedLoopKeep
@@ -388,6 +394,7 @@ const (
 	tagExit        = 50
 	tagSteering    = 55
 	tagCut         = 65
+	tagTrace       = 70
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -435,6 +442,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.cut.isOrdered() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCut), x.cut.append(nil))
 	}
+	if x.trace != (stepTrace{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagTrace), x.trace.append(nil))
+	}
 	return b
 }
 
@@ -467,6 +477,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.exit = readExitPlan(value)
 	case tagCut:
 		x.cut = readCut(value)
+	case tagTrace:
+		x.trace = readStepTrace(value)
 	case tagSteering:
 		x.steering = readSteering(value)
 	default:

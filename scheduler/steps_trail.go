@@ -168,6 +168,7 @@ func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 // followOwnRemoval updates the step of a method that is about to remove its namespace. The trail
 // goes with the namespace, and wasReset must not take that for the work of somebody else.
 func (s *State) followOwnRemoval(t *TaskRecord) {
+	s.ledgers.followOwnRemoval(t)
 	x := s.steps.of(t)
 	if x == nil {
 		return

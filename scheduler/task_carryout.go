@@ -23,6 +23,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		c, r = s.planChange(n, t)
 		if r.Code == OK {
 			s.remarkOnRequests(t)
+			s.ledgers.followReplacement(n, t, &c, s.Level)
 			s.change(n, t, &c)
 			s.namespaces.finishUndo(n, t, &s.steps, s.moment())
 			s.remarkOnContent(t)
@@ -43,6 +44,7 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 		return
 	}
 	s.followLoops(n, t, c) // first, because followChange marks the namespace as changed by the step
+	s.ledgers.followChange(n, t, c)
 	s.followChange(n, t, c)
 	s.gate.followChange(n, t, c, s.moment())
 	s.namespaces.apply(n, t.ID, c, s.Clock)
@@ -63,6 +65,7 @@ func (s *State) clearNamespace(n *NamespaceRecord, by *TaskRecord) {
 		removed.Worker, removed.Incarnation = n.Worker, n.Incarnation
 	}
 	s.emit(removed)
+	s.ledgers.Clear(n.Name)
 	s.namespaces.clear(n, s.Clock, s.Level)
 }
 

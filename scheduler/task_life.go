@@ -140,12 +140,16 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	t.markLateStart(s.Clock)
 	s.access.markCaller(t)
 	s.linkToStep(t, c, parent)
+	if c.Naming != (Naming{}) && parent == nil {
+		t.options().ledger = &ledgerFacts{Naming: c.Naming}
+	}
 	if s.steps.of(t).continuesFailure(t) {
 		t.Attempt = max(t.Attempt, 1)
 	}
 	if parent != nil {
 		s.latecomers.recordRoute(t, parent)
 		t.recordSender(parent, s.Level)
+		s.ledgers.followSubtask(t, parent)
 	}
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
@@ -348,6 +352,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	switch st {
 	case Succeeded:
 		s.Succeeded++
+		s.ledgers.followSuccess(t)
 	case Failed:
 		if s.Level < OutdatedUncounted || !t.Outdated() {
 			s.Failed++

@@ -14,6 +14,7 @@ type liveList struct {
 
 	descendants map[string]int // number of subtasks with a derived ID, by the ID of their first ancestor
 	byOrigin    map[string]int // number of messages, see task_origin.go
+	byAuthor    map[string]int // number of subtasks outside steps, see ledgerFacts.author
 	folds       map[string]int // number of fold tasks, by the ID of the task whose results they fold
 }
 
@@ -35,6 +36,9 @@ func (l *liveList) add(t *TaskRecord) {
 }
 
 func (l *liveList) countDescendant(t *TaskRecord, by int) {
+	if author := t.ledgerFacts().author; author != "" {
+		addToCount(l.byAuthor, author, by)
+	}
 	root, _, derived := strings.Cut(t.ID, "/")
 	if derived && t.Parent != "" {
 		addToCount(l.descendants, root, by)

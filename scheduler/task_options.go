@@ -87,7 +87,8 @@ const (
 	optNamesake    = 221
 	optReuseTerms  = 225
 	optRace        = 240
-	optNewest      = optRace
+	optLedger      = 250
+	optNewest      = optLedger
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -200,6 +201,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 	if o.race != nil {
 		w.put(optRace, o.race.append(nil))
+	}
+	if o.ledger != nil {
+		w.put(optLedger, o.ledger.append(w.scratch[:0]))
 	}
 }
 

@@ -34,6 +34,7 @@ type runState struct {
 	sending        *sending     // see task_sending.go
 	sequels        *sequels     // see task_sequels.go
 	confined       *confinement // see access_confinement.go
+	ledger         *ledgerFacts // see ledger.go
 	deployment     *Deployment  // of a live call; not stored, see deployment_calls.go
 }
 
@@ -149,6 +150,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.sending = readSending(r)
 	case optSequels:
 		o.sequels = readSequels(r)
+	case optLedger:
+		o.ledger = readLedgerFacts(r)
 	case optNamesake:
 		o.namesake = true
 	case optTie:
@@ -171,6 +174,6 @@ func (o *runState) none() bool {
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil
-	ofDescent := o.confined != nil || o.sending != nil || o.namesake
+	ofDescent := o.confined != nil || o.sending != nil || o.namesake || o.ledger != nil
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent
 }

@@ -19,6 +19,7 @@ type taskFacts struct {
 	source     source.Source
 	awaited    bool // a client has waited; calls and requests have their own marks, see isAwaited
 	unreported bool // see Submit.Unreported
+	hasReceipt bool // its success has left one, see ledger.go
 	failure    failure
 }
 
@@ -36,6 +37,8 @@ const (
 	notWaited byte = iota
 	surelyWaited
 	mayHaveWaited
+
+	receiptBit byte = 0x80 // joins them for taskFacts.hasReceipt
 )
 
 func (f taskFacts) append(b []byte) []byte {
@@ -47,6 +50,9 @@ func (f taskFacts) append(b []byte) []byte {
 		waited = surelyWaited
 	} else if f.unreported {
 		waited = mayHaveWaited
+	}
+	if f.hasReceipt {
+		waited |= receiptBit
 	}
 	b = append(b, factsVersion, byte(f.source), waited, byte(f.failure.kind))
 	if f.failure.kind == source.Refused {
@@ -63,6 +69,7 @@ func readTaskFacts(r *wire.Reader) (f taskFacts, err error) {
 	r.Byte()
 	f.source = source.Source(r.Byte())
 	waited := r.Byte()
+	f.hasReceipt, waited = waited&receiptBit != 0, waited&^receiptBit
 	f.awaited, f.unreported = waited == surelyWaited, waited == mayHaveWaited
 	f.failure.kind = source.Failure(r.Byte())
 	if f.failure.kind == source.Refused {

@@ -8,6 +8,10 @@ func (s *State) submit(c *Submit, by string) Result {
 		return s.continueReservation(s.tasks.byID[c.ID], c.Body)
 	}
 	existing, replaced := s.retention.findForClient(c, s.Level)
+	answer, existing, isAnswered := s.ledgers.answerTask(c, existing, s.Token(by), s.moment())
+	if isAnswered {
+		return answer
+	}
 	if t := existing; t != nil {
 		if c.Step != "" && t.isOfOtherStep(c.Step) {
 			return takenByStep(t)

@@ -70,7 +70,7 @@ type Loop struct {
 func newLoop(x *api.Step) *Loop {
 	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
 		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
-		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: loopWarnings(x)}
+		Started: unixTime(x.Began), Changed: unixTime(x.Active)}
 	if l.State == Failed {
 		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
 	}
@@ -164,8 +164,7 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 			return x, err
 		}
 		if State(now.State) == Running { // the answer has no details
-			now.Namespaces, now.Replaced, now.Overwrites = x.Namespaces, x.Replaced, x.Overwrites
-			now.Changes, now.SetupRepeated, now.KnowsSetups = x.Changes, x.SetupRepeated, x.KnowsSetups
+			now.Namespaces = x.Namespaces
 		}
 		x = now
 	}
@@ -188,13 +187,7 @@ func (c *Client) changeLoop(ctx context.Context, id string, change api.ChangeSte
 
 // loop is View.Step with rounds.
 func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
-	var warnings []string
-	var err error
-	if t.ID == "" {
-		t.ID = NewID()
-	} else if warnings, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
-		return nil, err
-	}
+	t.ID = cmp.Or(t.ID, NewID())
 	if o.Resume != nil {
 		if err := v.c.awaitCatchUp(ctx, t.ID); err != nil {
 			return nil, err
@@ -204,14 +197,9 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err != nil {
 		return nil, err
 	}
-	hadEnded, isWarned := State(x.State) == Succeeded, slices.Contains(warnings, changeWarning(x))
 	// A user who watches must read at once that the loop has not begun anew.
-	untold := slices.DeleteFunc(loopNotices(x, isWarned), func(notice string) bool { return remark.Tell(ctx, notice) })
+	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return remark.Tell(ctx, notice) })
 	report := &StepReport{ID: t.ID, Notices: untold}
-	if !remark.Wanted(ctx) { // otherwise an interface has shown them
-		report.Notices = append(report.Notices, warnings...)
-	}
-	overwrites, replaced := x.Overwrites, len(x.Replaced)
 	if !o.Detach {
 		x, err = v.c.awaitLoop(ctx, x, o.Watch)
 	}
@@ -220,11 +208,6 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	}
 	report.Loop = newLoop(x)
 	report.Notices = append(report.Notices, report.Loop.RoundWarnings...)
-	if isOverwritten := x.Overwrites != overwrites || len(x.Replaced) > replaced; isOverwritten && !hadEnded { // while it ran
-		if warning := changeWarning(x); warning != "" {
-			report.Notices = append(report.Notices, warning)
-		}
-	}
 	if err != nil {
 		return report, err
 	}
@@ -303,23 +286,16 @@ func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) e
 	return fmt.Errorf(text, ErrConflict, p.Loops[0])
 }
 
-// loopNotices returns the line for a command that finds its loop. isWarned means that a warning has
-// named the changes of other work.
-func loopNotices(x *api.Step, isWarned bool) []string {
+// loopNotices returns the line for a command that finds its loop.
+func loopNotices(x *api.Step) []string {
 	switch {
 	case State(x.State) == Running && x.Done > 0:
 		return []string{fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done)}
 	case State(x.State) != Succeeded:
 		return nil
 	}
-	notice := fmt.Sprintf("loop %s has already ended after round %d on %s, so it is skipped, and does not run again", x.Id, x.Done, rerun.Date(unixTime(x.Active)))
-	if fact := changeFact(x); fact != "" && !isWarned {
-		notice += "; since it began, " + fact
-		if x.Overwrites != "" && !x.KnowsSetups { // scripts from the time of such a loop may look for this word
-			notice = "warning: " + notice
-		}
-	}
-	return []string{notice}
+	const text = "loop %s has already ended after round %d on %s, so it is skipped, and does not run again"
+	return []string{fmt.Sprintf(text, x.Id, x.Done, rerun.Date(unixTime(cmp.Or(x.RanAt, x.Active))))}
 }
 
 // deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed parts.

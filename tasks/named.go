@@ -38,6 +38,7 @@ func (n *Namespace) nameChange(ctx context.Context, q *api.SetKey, value []byte)
 		q.Id = NewID()
 		return nil
 	}
+	q.Name = n.id
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
 	q.Id = fmt.Sprintf("%s%.12x", q.Request, sha256.Sum256(value))
 	return nil

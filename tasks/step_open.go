@@ -97,8 +97,6 @@ func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 		return cmp.Or(s.checkEarlierTasks(ctx, v), err)
 	case err != nil:
 		return v.failEach(err)
-	case s.wasUndoneWithoutRecord(ctx, r.GetStep()):
-		return s.beginUnrecorded(ctx, v)
 	}
 	s.follow(ctx, r.GetStep())
 	return nil
@@ -121,7 +119,7 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 		return err
 	case x == nil && len(s.parts) == len(s.all):
 		return s.openNamed(ctx, v, q)
-	case x == nil, s.wasUndoneWithoutRecord(ctx, x):
+	case x == nil:
 		return s.beginUnrecorded(ctx, v)
 	case !x.Undone && x.Rounds == 0: // the farm refuses the others
 		s.follow(ctx, x)
@@ -164,9 +162,6 @@ func (s *step) follow(ctx context.Context, x *api.Step) {
 		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 { // the step has grown around its first part
 			s.all[0].ranAt = x.Began
 		}
-	}
-	if s.c.wasResetWithoutID(ctx, x) {
-		s.notices = append(s.notices, resetWarning(x))
 	}
 }
 

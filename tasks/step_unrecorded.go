@@ -48,12 +48,6 @@ func (s *step) recall(ctx context.Context, v *View) error {
 	return s.checkEarlierTasks(ctx, v)
 }
 
-// wasUndoneWithoutRecord reports whether a client of release 0.8 has undone a recorded step. The
-// record then shows only that its namespaces were restored.
-func (s *step) wasUndoneWithoutRecord(ctx context.Context, x *api.Step) bool {
-	return len(x.Replaced) > 0 && s.wasUndone(ctx)
-}
-
 // wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that does not answer.
 func (s *step) wasUndone(ctx context.Context) bool {
 	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))

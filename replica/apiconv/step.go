@@ -111,9 +111,6 @@ func showStep(q *api.GetStep, by string) View {
 		} else if x := s.StepDetails(id, token); x != nil {
 			v = stepWithDetails(x, token)
 		}
-		if v.Rounds > 0 {
-			v.Age = max(s.Clock-v.Began, 1)
-		}
 		if v.Problem == "" { // not in listLoops, because the status reports such tasks by their queue
 			v.Problem = s.LoopWaitsFor(v.Id, token)
 		}
@@ -166,9 +163,7 @@ func stepWithDetails(x *scheduler.StepDetails, token *scheduler.Token) *api.Step
 	v := step(&x.StepInfo)
 	v.Namespaces, v.Tasks = x.Group, x.CellIDs
 	v.Succeeded, v.Overtaken = positions(x.Succeeded), positions(x.Overtaken)
-	v.Changed, v.Replaced = positions(x.Changed), positions(x.Reset)
-	v.Overwrites, v.Repaired = x.Overwrites, x.Repaired
-	v.Changes, v.SetupRepeated, v.KnowsSetups = x.Changes, x.SetupRepeated, x.KnowsSetups
+	v.Changed, v.Repaired, v.RanAt = positions(x.Changed), x.Repaired, x.RanAt
 	v.Obstacles = map[uint32]string{}
 	for i, reason := range x.Obstacles {
 		if reason != "" && len(v.Obstacles) < maxObstacles {

@@ -55,6 +55,11 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 		v.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)
 	}
 	v.Notice = remark.Join(v.Notice, t.TimerRemark())
+	revival := t.Revival()
+	v.RanAt, v.ResultGone, v.FilesGone = revival.RanAt, revival.LacksResult, revival.LacksFiles
+	if v.ResultGone { // for clients of release 0.11, and for lists
+		v.ValueMissing, v.StdoutCut = "it was too large for the receipt of the task", true
+	}
 	if v.Error == nil {
 		v.Error = impliedError(t)
 	}

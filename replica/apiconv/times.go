@@ -71,6 +71,7 @@ func ShiftTimes(r *api.Reply, shift int64) {
 			by.move(&n.Created, &n.Changed)
 		}
 	case *api.Reply_History:
+		by.move(&x.History.RanAt)
 		for _, v := range x.History.Versions {
 			by.move(&v.Made)
 		}
@@ -90,7 +91,7 @@ func (by timeShift) move(times ...*int64) {
 
 func (by timeShift) moveTask(t *api.Task) {
 	before := deadlineText(t.Deadline)
-	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.UnusedStart, &t.Deadline, &t.CheckpointSaved)
+	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.UnusedStart, &t.Deadline, &t.CheckpointSaved, &t.RanAt)
 	if t.Error != nil {
 		t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
 	}
@@ -134,7 +135,7 @@ func (by timeShift) moveTasks(list []*api.Task) {
 
 func (by timeShift) moveSteps(list ...*api.Step) {
 	for _, x := range list {
-		by.move(&x.Began, &x.Active, &x.StoredAt)
+		by.move(&x.Began, &x.Active, &x.StoredAt, &x.RanAt)
 		by.moveTasks(x.Failed)
 	}
 }

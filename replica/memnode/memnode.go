@@ -59,7 +59,8 @@ func Start(l net.Listener) (*Node, error) {
 	n.serve(l, n.startParts(m))
 	err = errors.Join(
 		n.store.Commit(n.life.Ctx, &scheduler.FoundCluster{Cluster: nodeID}),
-		n.store.Commit(n.life.Ctx, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}))
+		n.store.Commit(n.life.Ctx, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}),
+		n.store.Commit(n.life.Ctx, &scheduler.AdoptWork{}))
 	if err != nil {
 		n.Stop()
 		return nil, err

@@ -22,15 +22,37 @@ const (
 )
 
 // followLevel raises the feature level above the floor as soon as every member supports a higher
-// one, while this node leads.
+// one, while this node leads. It then lets the stored work get its receipts.
 func (n *Members) followLevel(ctx context.Context) {
-	for n.store.Level() < n.cfg.Level {
+	for !n.isUpToDate(true) {
 		pause := levelEvery
 		if n.store.Leads() {
 			n.RaiseLevel(ctx)
+			n.adoptWork(ctx)
 			pause = levelRetryPause
 		}
-		if n.store.Level() == n.cfg.Level || !background.Sleep(ctx, pause) {
+		if n.isUpToDate(true) || !background.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// isUpToDate reports whether the farm has the highest level that this node supports, and keeps receipts if that
+// level has them. withEarlier also asks for the receipts of the stored work.
+func (n *Members) isUpToDate(withEarlier bool) (is bool) {
+	n.store.FSM.View(func(s *scheduler.State) {
+		forNew, forEarlier := s.Ledgers().AreKept()
+		hasReceipts := forEarlier || (forNew && !withEarlier)
+		is = s.Level >= n.cfg.Level && (hasReceipts || s.Level < scheduler.NamespaceReceipts)
+	})
+	return is
+}
+
+// adoptWork proposes scheduler.AdoptWork until it has no more to do, or this node cannot commit it.
+func (n *Members) adoptWork(ctx context.Context) {
+	for n.store.Level() >= scheduler.NamespaceReceipts && !n.isUpToDate(true) {
+		if err := n.store.Commit(ctx, &scheduler.AdoptWork{}); err != nil {
+			n.log.Debug("the stored work has not got its receipts", "error", err) // the next check tries again
 			return
 		}
 	}
@@ -39,7 +61,7 @@ func (n *Members) followLevel(ctx context.Context) {
 // awaitLevel waits until the feature level is the highest one that this node supports, but not
 // longer than levelWait, because another member can prevent that.
 func (n *Members) awaitLevel(ctx context.Context) {
-	for end := time.Now().Add(levelWait); n.store.Level() < n.cfg.Level && time.Now().Before(end); {
+	for end := time.Now().Add(levelWait); !n.isUpToDate(false) && time.Now().Before(end); {
 		if !background.Sleep(ctx, stateEvery) {
 			return
 		}

@@ -37,6 +37,7 @@ type change struct {
 	remove bool
 	try    int    // number of tries that came too late
 	again  func() // starts the next try
+	naming scheduler.Naming
 	notice string // about the fields that the last try has ignored
 }
 
@@ -54,20 +55,22 @@ func (x *change) start() {
 		n.router.Forward(x.c)
 		return
 	}
-	if other := x.otherContent(); other != "" {
-		x.c.Fail(api.Code_CONFLICT, "%s%s: use a new key only for a new change, because the same change would then be made twice",
-			other, wording.OtherChange)
-		return
-	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
 	var exists, manyItems, largeNamespace bool
+	var ranAt int64
+	var other string
 	n.store.FSM.View(func(s *scheduler.State) {
+		ranAt, other = x.findReceipt(s.Ledgers()), x.otherContent(s)
 		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key)
 		ns := s.Namespace(x.q.Namespace)
 		manyItems = ns != nil && ns.Items > maxItemsForLoneSet
 		largeNamespace = ns != nil && (ns.ChunkedBytes > 0 || ns.Bytes > chunk.CrowdedBytes/2)
 	})
 	switch {
+	case ranAt != 0:
+		x.skip(ranAt)
+	case other != "":
+		x.refuseOtherContent(other)
 	case !x.remove && !largeRequest && x.q.Rendezvous == "" && n.setQueues.join(x, !exists || manyItems):
 		x.c.ReleaseCredit() // the queue can wait for a long task
 	case largeRequest || largeNamespace:
@@ -78,16 +81,55 @@ func (x *change) start() {
 }
 
 // otherContent describes a task that has made another change for the caller's request, or returns "".
-func (x *change) otherContent() (existing string) {
+func (x *change) otherContent(s *scheduler.State) string {
 	if x.q.Request == "" {
 		return ""
 	}
-	x.n.store.FSM.View(func(s *scheduler.State) {
-		if t := s.TaskWithPrefix(x.q.Namespace, x.q.Request); t != nil && !strings.HasPrefix(t.ID, x.q.Id) {
-			existing = wording.Existing("task", t.ID, t.State.String())
+	t := s.TaskWithPrefix(x.q.Namespace, x.q.Request)
+	if t == nil || strings.HasPrefix(t.ID, x.q.Id) || s.Ledgers().Governs(t) {
+		return ""
+	}
+	return wording.Existing("task", t.ID, t.State.String())
+}
+
+func (x *change) refuseOtherContent(existing string) {
+	x.c.Fail(api.Code_CONFLICT, "%s%s: use a new key only for a new change, because the same change would then be made twice",
+		existing, wording.OtherChange)
+}
+
+// findReceipt returns the log time at which the request of a named set has taken effect, or 0. It also
+// chooses the naming of the task. Even a set without an ID needs one, because it may change nothing.
+func (x *change) findReceipt(ledgers scheduler.Ledgers) int64 {
+	areKept, _ := ledgers.AreKept()
+	if !areKept || x.remove || (x.q.Request == "" && !ledgers.Has(x.q.Namespace)) {
+		return 0
+	}
+	x.naming = scheduler.Naming{Variable: x.q.Key, SetID: x.q.Name}
+	return ledgers.SetAt(x.repetition())
+}
+
+// repetition returns the submission that asks for the receipt of the set.
+func (x *change) repetition() *scheduler.Submit {
+	return &scheduler.Submit{ID: x.q.Id, Namespace: x.q.Namespace, Kind: scheduler.Patch, Naming: x.naming}
+}
+
+// skip answers a set that has a receipt. The log must have that too, because it belongs to the replay of a script.
+func (x *change) skip(ranAt int64) {
+	n := x.n
+	n.store.Propose(x.c.Request(x.repetition()), func(r scheduler.Result, err error) {
+		switch {
+		case err != nil:
+			n.router.Retry(x.c, err)
+		case r.Code == scheduler.Duplicate:
+			n.answerTask(x.c, &api.Task{Id: x.q.Id, Namespace: x.q.Namespace, State: scheduler.Succeeded.String(), RanAt: ranAt})
+		case r.Code == scheduler.Stale:
+			n.router.Forward(x.c)
+		case r.Code == scheduler.Conflict:
+			x.refuseOtherContent(wording.Existing("task", x.q.Id, scheduler.Succeeded.String()))
+		default:
+			n.refuse(x.c, r)
 		}
 	})
-	return existing
 }
 
 // plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is final. After other
@@ -109,7 +151,7 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		id = fmt.Sprintf("%s.%d", id, x.try)
 	}
 	if err == nil {
-		task.ID, task.Namespace = id, x.q.Namespace
+		task.ID, task.Namespace, task.Naming = id, x.q.Namespace, x.naming
 		if x.q.Rendezvous != "" {
 			x.submitEarly(task)
 		} else {
@@ -117,7 +159,7 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		}
 		return
 	}
-	if t := n.finishedTask(id); t != nil { // the call is a repeated one
+	if t := n.finishedTask(id); t != nil && !x.isTakenBack(t) { // the call is a repeated one
 		x.finish(t)
 		return
 	}
@@ -125,6 +167,12 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		return
 	}
 	n.router.Retry(x.c, err)
+}
+
+// isTakenBack reports whether a removal or restore has taken away the effect of a set's task.
+func (x *change) isTakenBack(t *scheduler.TaskRecord) (isGone bool) {
+	x.n.store.FSM.View(func(s *scheduler.State) { isGone = t.State == scheduler.Succeeded && s.Ledgers().Governs(t) })
+	return isGone
 }
 
 // submitEarly submits a task that waits for the rendezvous of its client, and answers the call at once.
@@ -135,7 +183,7 @@ func (x *change) submitEarly(task *scheduler.Submit) {
 		switch {
 		case err != nil:
 			n.router.Retry(x.c, err)
-		case r.Code == scheduler.Missing: // the task's chunks have expired: start again
+		case r.Code == scheduler.Missing, r.Code == scheduler.Stale: // its chunks have expired, or it has got a receipt: start again
 			n.router.Forward(x.c)
 		case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
 			n.refusedSubmit(x.c, r)

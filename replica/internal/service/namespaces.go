@@ -95,7 +95,9 @@ func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
 	var history *api.History
 	n.store.FSM.View(func(s *scheduler.State) {
 		history = historyView(s, q.Namespace)
-		history.Loops = s.LoopsIn(q.Namespace, s.Token(c.By))
+		if q.Receipt != "" {
+			history.RanAt = s.Ledgers().RanAt(q.Namespace, q.Receipt)
+		}
 	})
 	if len(history.GetVersions()) == 0 {
 		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)

@@ -40,6 +40,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	if s.Detached {
 		n.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
 	}
+	if s.NoReceipt && s.Namespace != "" {
+		n.store.FSM.View(func(state *scheduler.State) { cmd.Naming.NoReceipt, _ = state.Ledgers().AreKept() })
+	}
 	cmd.Follows, cmd.Step = s.Follows, s.Step
 	cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
 	n.values.AddWritingCalls(cmd)
@@ -111,8 +114,8 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 			n.router.Retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
 			n.waitForKeyOwner(c, cmd, r.Detail)
-		case r.Code == scheduler.Missing && cmd.Kind != scheduler.Run && cmd.Timers == nil:
-			n.router.Forward(c) // the task's chunks have expired: start again
+		case r.Code == scheduler.Stale, r.Code == scheduler.Missing && cmd.Kind != scheduler.Run && cmd.Timers == nil:
+			n.router.Forward(c) // a set has got a receipt, or the task's chunks have expired: start again
 		default:
 			n.refusedSubmit(c, r)
 		}

@@ -115,8 +115,23 @@ func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd sche
 			n.life.Go(func() { n.answerOperation(c, o, r, n.finishCancelling(cmd)) })
 			return
 		}
+		if err == nil && r.Leftover {
+			n.life.Go(func() { n.replaceLoop(c, r) })
+			return
+		}
 		n.answerOperation(c, o, r, err)
 	})
+}
+
+// replaceLoop removes the failed loop that has the ID of a call, and then starts the call again. The
+// removal of its tasks can take many log entries, which the command of the new loop cannot wait for.
+func (n *Service) replaceLoop(c *route.Call, refusal scheduler.Result) {
+	removal := &scheduler.ChangeStep{ID: c.GetOpenStep().GetId(), Change: scheduler.RemoveStep}
+	if n.store.Commit(n.life.Ctx, scheduler.WithToken(c.By, removal)) != nil || n.finishCancelling(removal) != nil {
+		n.refuse(c, refusal)
+		return
+	}
+	n.router.Forward(c)
 }
 
 func (n *Service) stillCancels(cmd scheduler.Command) (more bool) {

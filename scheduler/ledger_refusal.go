@@ -1,0 +1,146 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/scheduler/internal/ledger"
+)
+
+// Anew tells what a user must do so that a refused script can begin anew.
+type Anew struct {
+	Stop   []string // loops that run in the namespaces
+	Remove []string // namespaces
+	// KeepsID means that the refused command has had an effect that no removal of namespaces takes back. A
+	// loop must then be removed too, and a step needs a new ID.
+	KeepsID bool
+}
+
+// replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means that
+// its effect is gone from some members, and that it cannot run again.
+func (p *replay) replayAllowed(isStuck bool) Result {
+	cause := ""
+	if isStuck {
+		cause = p.describeLoss()
+	}
+	for _, describe := range []func() string{p.describeLostReceiver, p.describeHalfRun, p.describeFinding} {
+		if cause == "" {
+			cause = describe()
+		}
+	}
+	if cause == "" {
+		return Result{Code: OK}
+	}
+	r := refuse(Conflict, "%s", cause)
+	r.Anew = p.anew()
+	return r
+}
+
+func (p *replay) title() string {
+	if p.isLoop() {
+		return "loop " + p.c.ID
+	}
+	return "step " + p.c.ID
+}
+
+func (p *replay) describeLoss() string {
+	if author := p.lackedTask(); author != "" {
+		return fmt.Sprintf("%s would run without the effect of %s: a removal, undo or restore has taken that away, but the task has had effects elsewhere, and does not run again",
+			p.title(), title(ledger.Single, author))
+	}
+	lost := p.lost
+	if len(lost) == 0 {
+		lost = p.group()
+	}
+	remains := "outside the namespaces, or in unfinished tasks"
+	if names := slices.Concat(p.staying(), p.Outliving(p.author())); len(names) > 0 {
+		remains = "in " + someOf(names, " and ")
+	}
+	return fmt.Sprintf("a removal, undo or restore has taken the effect of %s out of %s, but it remains %s, and would happen twice there",
+		p.title(), someOf(lost, " and "), remains)
+}
+
+// describeLostReceiver names the namespaces outside the group that have lost the effects of the command, or returns "".
+func (p *replay) describeLostReceiver() string {
+	if p.found == 0 {
+		return ""
+	}
+	author := p.author()
+	lost := slices.DeleteFunc(p.Reach(author), func(name string) bool { return p.Of(name).Find(author) != nil })
+	if len(lost) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("a removal, undo or restore has taken the messages of %s out of %s, and they do not come again", p.title(), someOf(lost, " and "))
+}
+
+// describeHalfRun names the members in which the command has stopped at a point from which it cannot continue, or returns "".
+func (p *replay) describeHalfRun() string {
+	hasRecord := p.x != nil && !p.isInCopies()
+	var names []string
+	for position, r := range p.receipts {
+		switch {
+		case r == nil:
+		case r.Kind == ledger.Loop && r.Rounds.IsTorn && !hasRecord:
+			return fmt.Sprintf("%s was removed or copied in the middle of round %d, of which its namespaces have a part", p.title(), r.Rounds.Done+1)
+		case r.Kind != ledger.Loop && !r.HasRun && (!hasRecord || p.x.parts == 0):
+			names = append(names, p.c.Group[position])
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("messages of %s have changed %s before its own task there, which would see their changes", p.title(), someOf(names, " and "))
+}
+
+// describeFinding describes the first name that does not fit a receipt, or returns "".
+func (p *replay) describeFinding() string {
+	gains, hadEnded := p.gainsRounds()
+	var first *ledger.Finding
+	var names []string
+	p.each(func(namespace string, l *ledger.Ledger, r *ledger.Receipt) bool {
+		f := l.Check(r)
+		if f == nil && gains {
+			f = l.CheckGain(r)
+		}
+		if f == nil && gains && hadEnded {
+			_, f = l.Successors(r)
+		}
+		if first == nil {
+			first = f
+		}
+		if f != nil && f.Cause == first.Cause && f.Name == first.Name {
+			names = append(names, namespace)
+		}
+		return true
+	})
+	if first == nil {
+		return ""
+	}
+	culprit, where := title(first.Kind, first.Key), someOf(names, " and ")
+	switch first.Cause {
+	case ledger.LeftOut:
+		return fmt.Sprintf("%s has run after %s had changed %s in %s, but this start of the script has not repeated that", p.title(), culprit, first.Name, where)
+	case ledger.BuiltOn:
+		return fmt.Sprintf("%s cannot gain rounds, because %s has built on its result in %s", p.title(), culprit, where)
+	}
+	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, p.title())
+}
+
+// anew returns the group of the command, and the namespaces that the commands of this group have reached.
+func (p *replay) anew() *Anew {
+	names := slices.Concat(p.c.Group, p.group(), p.Outliving(p.author()), p.Outliving(p.lackedTask()))
+	for _, name := range p.c.Group {
+		names = append(names, p.Receivers(name)...)
+	}
+	a, isListed := &Anew{KeepsID: p.x != nil && (p.x.trace.escaped || p.x.kept > 0)}, map[string]bool{}
+	for _, name := range names {
+		if isListed[name] || !p.namespaces.getOrEmpty(name).Exists() {
+			continue
+		}
+		isListed[name], a.Remove = true, append(a.Remove, name)
+		if loop := p.steps.steered[name]; loop.isSteerable() && !slices.Contains(a.Stop, loop.id) {
+			a.Stop = append(a.Stop, loop.id)
+		}
+	}
+	return a
+}
