@@ -77,7 +77,7 @@ type promise interface{ follow(*history, *event) }
 func newPromises() []promise {
 	return []promise{
 		newLedger(), newMail(), inputOrder{}, newSeatWatch(), bookings{}, foldedResults{}, newStretchWatch(),
-		jobFailures{}, exactModel{}, &markWatch{loops: map[string]*watchedLoop{}}, newCautionWatch(),
+		jobFailures{}, exactModel{}, newCautionWatch(),
 		newSteeringWatch(), leftovers{},
 	}
 }

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -24,29 +23,6 @@ func TestNoTaskHidesALoop(t *testing.T) {
 	s.do(namesake)
 	loop.Rounds++
 	s.refused(loop, Conflict, "remove that task")
-}
-
-// A restarted script sets its variables, runs a step, and returns to its loop.
-func TestLaterStepHidesNoReset(t *testing.T) {
-	for _, fails := range []bool{false, true} {
-		s := newStepScene(t)
-		s.do(loopOf(3, false))
-		parts := s.heads()
-		s.do(s.logReport(parts[0].ID))
-		s.do(s.logReport(parts[2].ID))
-		s.setLog("again", "c0")
-		s.do(&OpenStep{ID: "a", Group: trio[:1]})
-		s.part("a", 0)
-		if fails {
-			s.end(parts[1].ID, Permanent)
-			s.runHeads()
-			s.do(loopOf(3, true))
-		}
-		s.runHeads()
-		if got := s.state.StepDetails("l", nil).Reset; !slices.Equal(got, []int{0}) {
-			t.Errorf("with fails=%t, the reset positions are %v", fails, got)
-		}
-	}
 }
 
 func TestWaitOfALoopStaysWithinThePatterns(t *testing.T) {

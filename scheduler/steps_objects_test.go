@@ -100,8 +100,8 @@ func TestOwnRemovalIsTheWorkOfItsLoop(t *testing.T) {
 		for i, c := range []Complete{{Status: Success, Removes: true}, writes} {
 			round(uint64(2+i), c)
 			x := s.state.StepDetails("l", nil)
-			if len(x.Reset) != resets {
-				t.Errorf("after round %d, %d namespaces count as reset, want %d", x.Done, len(x.Reset), resets)
+			if isReset := s.state.namespaces.wasReset(s.state.steps.find("l"), 0); isReset != (resets > 0) {
+				t.Errorf("after round %d, the namespace counts as reset: %v", x.Done, isReset)
 			}
 			if x.Obstacles[0] == "" {
 				t.Errorf("after round %d, an undo would succeed without restoring the object", x.Done)

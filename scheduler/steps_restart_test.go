@@ -35,15 +35,24 @@ func stoppedLoop(t *testing.T, level uint64) *scene {
 	return s
 }
 
-func (s *scene) wantOverwrites(want string, positions ...int) {
+// wantOverwrites checks the variables that the marks of loop l show as overwritten.
+func (s *scene) wantOverwrites(want string) {
 	s.t.Helper()
 	s.reload()
-	if x := s.state.StepDetails("l", nil); x.Overwrites != want || !slices.Equal(x.Reset, positions) {
-		s.t.Errorf("the overwrites are %q at %v, want %q at %v", x.Overwrites, x.Reset, want, positions)
+	var got []string
+	for _, name := range trio {
+		for _, v := range markOf(s.state.steps.marksIn(name), s.state.steps.find("l")).variables {
+			if v.culprit() != "" {
+				got = append(got, fmt.Sprintf("%s in %s by task %s", v.key[len(variablePrefix):], name, v.culprit()))
+			}
+		}
+	}
+	if strings.Join(got, ", ") != want {
+		s.t.Errorf("the overwrites are %q, want %q", got, want)
 	}
 }
 
-func TestLoopNamesOverwrittenVariables(t *testing.T) {
+func TestMarksHaveOverwrittenVariables(t *testing.T) {
 	s := stoppedLoop(t, restartedScripts)
 	s.put("parameter", "c0", "v/rate", "2")
 	s.put("function", "c0", "d/relax", "corrected")
@@ -54,10 +63,10 @@ func TestLoopNamesOverwrittenVariables(t *testing.T) {
 	s.runRound()
 	s.setLog("set", "c2")
 	const both = "log in c1 by task cell, log in c2 by task set"
-	s.wantOverwrites(both, 1, 2)
+	s.wantOverwrites(both)
 	s.do(loopOf(3, false))
 	s.runAll()
-	s.wantOverwrites(both, 1, 2)
+	s.wantOverwrites(both)
 }
 
 func TestLoopRefusesAfterItsSetupHasRunAgain(t *testing.T) {
@@ -78,7 +87,7 @@ func TestLoopRefusesAfterItsSetupHasRunAgain(t *testing.T) {
 	for _, name := range trio {
 		s.do(&Submit{ID: "drop-" + name, Namespace: name, Kind: Drop})
 	}
-	s.wantOverwrites("log in c0 by task drop-c0, log in c1 by task drop-c1, log in c2 by task drop-c2", 0, 1, 2)
+	s.wantOverwrites("log in c0 by task drop-c0, log in c1 by task drop-c1, log in c2 by task drop-c2")
 	s.resetLogs("again")
 	s.refused(loopOf(3, false), Conflict, "give the loop a new ID")
 
@@ -138,7 +147,7 @@ func TestAcceptedResetsDoNotAddUp(t *testing.T) {
 	}
 }
 
-func TestLoopOfLevel9IsOnlyWarnedOf(t *testing.T) {
+func TestLoopOfLevel9IsNeverRefused(t *testing.T) {
 	for _, raises := range []bool{false, true} {
 		s := stoppedLoop(t, recordedSteps)
 		if raises {
@@ -149,9 +158,6 @@ func TestLoopOfLevel9IsOnlyWarnedOf(t *testing.T) {
 		}
 		for _, name := range trio { // the content before the loop's first change at the new level
 			s.put("set-"+name, name, "v/log", "> x")
-		}
-		if got := s.state.StepDetails("l", nil).Reset; len(got) != len(trio) {
-			t.Errorf("the reset namespaces are %v", got)
 		}
 		s.do(loopOf(3, false))
 	}

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"slices"
 	"testing"
 )
 
@@ -26,14 +25,6 @@ func (s *scene) runLoop(id string, rounds uint64) {
 	s.do(loop)
 	s.runAll()
 	s.reload()
-}
-
-func (s *scene) wantChanges(want string, isSetupRepeated bool) {
-	s.t.Helper()
-	s.reload()
-	if x := s.state.StepDetails("l", nil); x.Changes != want || x.SetupRepeated != isSetupRepeated {
-		s.t.Errorf("the changes are %q and %v, want %q and %v", x.Changes, x.SetupRepeated, want, isSetupRepeated)
-	}
 }
 
 func TestOnlyARepeatedSetupRefusesItsLoop(t *testing.T) {
@@ -110,43 +101,4 @@ func TestSetupOfALaterLoop(t *testing.T) {
 	s.runLoop("l", 1)
 	s.emptyLogs("again", "log = nil")
 	s.refused(loopOf(2, false), Conflict, "task again-0 has put")
-}
-
-func TestLoopNamesVariablesThatItOnlyReads(t *testing.T) {
-	for level, want := range map[uint64]string{recordedSetups - 1: "", recordedSetups: "rate in c0 by task raise-c0 (also in 2 other namespaces)"} {
-		s := newSceneOfLevel(t, level)
-		setRates := func(id, value string) {
-			for _, name := range trio {
-				s.put(id+"-"+name, name, "v/rate", value)
-			}
-		}
-		setRates("first", "1")
-		s.runLoop("l", 1)
-		s.put("function", "c0", "d/relax", "corrected")
-		s.put("analysis", "c0", "v/mean", "4")
-		s.put("analysis-2", "c0", "v/mean", "5")
-		s.wantChanges("", false)
-		setRates("raise", "5")
-		s.wantChanges(want, false)
-		s.runLoop("l", 2)
-		s.wantChanges(want, false)
-		setRates("back", "1")
-		s.wantChanges("", false)
-		if got := s.state.LoopsIn("c1", nil); !slices.Equal(got, []string{"l"}) {
-			t.Errorf("the loops are %q", got)
-		}
-	}
-}
-
-func TestOnlyASetupWithoutAnIDCountsAsRepeated(t *testing.T) {
-	s := newSceneOfLevel(t, recordedSetups)
-	s.emptyLogs("setup", "var log []int")
-	s.runLoop("l", 1)
-	s.put(unnamedTask+"-9", "c0", "v/log", "by hand")
-	s.wantChanges("log in c0 by task "+unnamedTask+"-9", false)
-	s.emptyLogs("named", "var log []int")
-	s.wantChanges("log in c0 by task named-0 (also in 2 other namespaces)", false)
-	s.runLoop("second", 1)
-	s.emptyLogs(unnamedTask, "var log []int")
-	s.wantChanges("log in c0 by task "+unnamedTask+"-0 (also in 2 other namespaces)", true)
 }

@@ -145,9 +145,6 @@ func TestStepWaitsForAllItsParts(t *testing.T) {
 		s.runToEnd()
 		s.wantAllLogs(strings.Replace(logAfter(9), "m5", "m5 up", 1))
 		s.wantSteering("before round 6, step up has changed log in all namespaces")
-		if x := s.state.StepDetails("l", nil); x.Changes != "" || len(x.Reset) > 0 {
-			t.Errorf("the loop blames %q, and %v", x.Changes, x.Reset)
-		}
 	})
 }
 

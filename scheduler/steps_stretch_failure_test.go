@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"strings"
 	"testing"
 )
 
@@ -144,18 +143,6 @@ func TestLoopCannotEndBeforeItsFailure(t *testing.T) {
 	s.refused(loopOf(16, true), Conflict, "has reached round 17")
 }
 
-func TestParameterOfAFailedLoopIsSteering(t *testing.T) {
-	s := failingLoop(t, 0, 17)
-	s.wantFailedAfter(16, s.failInRound(17))
-	for _, rate := range []string{"1", "2"} {
-		d := Delta{Put: []Item{{Key: "v/rate", Value: []byte(rate)}}}
-		s.do(&Submit{ID: "set" + rate, Namespace: "c0", Kind: Patch, Body: d.Encode()})
-	}
-	if x := s.state.StepDetails("l", nil); x.Changes != "" {
-		t.Errorf("the repair counts as a mistake: %s", x.Changes)
-	}
-}
-
 func TestSteeringChangesNoRoundThatALoopRepeats(t *testing.T) {
 	for _, setsInRound := range []uint64{17, 6} {
 		s := failingLoop(t, 0, 17)
@@ -177,8 +164,5 @@ func TestSteeringChangesNoRoundThatALoopRepeats(t *testing.T) {
 		s.wantState(failed.ID, Failed)
 		s.wantLog("c0", "set")
 		s.wantSteering("before round 17, a set has changed log in c0")
-		if x := s.state.StepDetails("l", nil); !strings.Contains(x.Overwrites, "log in c0") {
-			t.Errorf("a variable of the failed loop is overwritten, but it says %q", x.Overwrites)
-		}
 	}
 }

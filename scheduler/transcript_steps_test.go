@@ -45,9 +45,6 @@ func (p *player) showRounds() []string {
 	if x.FailedRound != 0 {
 		out = append(out, fmt.Sprintf("a failure in round %d has dropped the stretch", x.FailedRound))
 	}
-	if x.Overwrites != "" {
-		out = append(out, "overwritten: "+x.Overwrites)
-	}
 	return out
 }
 

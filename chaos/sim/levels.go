@@ -35,7 +35,7 @@ func (d *planner) addRaise() {
 func (w *world) raiseToFloor() {
 	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.FloorLevel}}
 	if w.plan.effects { // the last release refuses them
-		commands = append(commands, &scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+		commands = append(commands, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.AdoptWork{})
 	}
 	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
 }
