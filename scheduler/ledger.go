@@ -233,18 +233,18 @@ const (
 
 // requestOf returns the identity of the work of a task. As for a task that exists, its options do not count.
 func requestOf(id string, body []byte, o *TaskOptions) (q ledger.Request) {
-	var fields [][]byte
+	work := make([]byte, 0, len(body))
 	var sorted [][]byte // the entries of maps, whose order is chance
 	isValid := readFields(body, func(field uint64, content []byte, _ bool) {
 		switch field {
 		case fieldSource, fieldCall, fieldInputs, fieldArgv, fieldEnv:
-			fields = append(fields, wire.AppendBytes(wire.AppendUint(nil, field), content))
+			work = wire.AppendBytes(wire.AppendUint(work, field), content)
 		case fieldArgs, fieldFiles:
 			sorted = append(sorted, wire.AppendBytes(wire.AppendUint(nil, field), content))
 		}
 	})
 	slices.SortFunc(sorted, bytes.Compare)
-	work := bytes.Join(append(fields, sorted...), nil)
+	work = append(work, bytes.Join(sorted, nil)...)
 	if _, value := splitSetID(id); value != "" {
 		work = []byte(value)
 	} else if !isValid {

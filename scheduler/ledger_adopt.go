@@ -143,7 +143,7 @@ func (b *ledgers) adoptTask(t *TaskRecord) {
 	}
 	key, _, x := b.earlierAuthor(t)
 	n := b.namespaces.getOrEmpty(t.Namespace)
-	if key == "" || b.find(n.Name, key) != nil {
+	if key == "" || b.findOrFree(n.Name, key) != nil {
 		return
 	}
 	if n.hasKept(t.Finished) {
@@ -191,7 +191,7 @@ func (b *ledgers) adoptSubtask(t *TaskRecord) {
 		x.trace.hasSent = true
 	case t.Namespace == "", b.deployments.of(t.Namespace) != nil:
 		b.markEscape(key)
-	case !n.hasKept(t.Finished), b.find(n.Name, author) != nil:
+	case !n.hasKept(t.Finished), b.findOrFree(n.Name, author) != nil:
 	case b.Extend(author, n.Name):
 		r := &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: t.Order, At: t.Finished, HasRun: true}
 		b.ledgerFor(n).Adopt(r, &ledger.Work{Lasts: t.link() != nil})
@@ -211,7 +211,7 @@ func (b *ledgers) adoptLoop(x *stepRecord) {
 		if x.members[position]&memberChanged != 0 {
 			x.members[position] |= memberReceipt
 		}
-		if !n.hasKept(x.active) || b.find(name, key) != nil {
+		if !n.hasKept(x.active) || b.findOrFree(name, key) != nil {
 			continue
 		}
 		x.members[position] |= memberReceipt

@@ -29,7 +29,18 @@ func (b *ledgers) hasExpired(r *ledger.Receipt) bool {
 	return r.Until != 0 && r.Until <= b.counters.Clock
 }
 
-// begin prepares a receipt in place of an expired one with its key. It returns nil if the work is no setup,
+// findOrFree is find for work that takes effect. It removes an expired receipt, so that a new one can have its key.
+func (b *ledgers) findOrFree(namespace, key string) *ledger.Receipt {
+	l := b.Of(namespace)
+	r := l.Find(key)
+	if r != nil && b.hasExpired(r) {
+		l.Remove(r)
+		return nil
+	}
+	return r
+}
+
+// begin prepares a receipt, after findOrFree has found none. It returns nil if the work is no setup,
 // and the farm has no memory for its ledger.
 func (b *ledgers) begin(n *NamespaceRecord, r *ledger.Receipt, w ledger.Work, version uint64) *ledger.Receipt {
 	isSetup := w.Lasts || (len(w.Defines) > 0 && !w.IsSet)
@@ -37,9 +48,6 @@ func (b *ledgers) begin(n *NamespaceRecord, r *ledger.Receipt, w ledger.Work, ve
 		return nil
 	}
 	l := b.ledgerFor(n)
-	if expired := l.Find(r.Key); expired != nil {
-		l.Remove(expired)
-	}
 	r.At, w.Names = b.counters.Clock, func() []string { return b.namespaces.namesOf(n) }
 	l.Begin(r, &w, version)
 	return r
@@ -80,7 +88,7 @@ func (b *ledgers) beginOwn(n *NamespaceRecord, t *TaskRecord, key string, versio
 // the namespace cannot have one. The objects of a deployment belong to a service, and not to a script.
 func (b *ledgers) outsideReceipt(n *NamespaceRecord, t *TaskRecord, key, home string) *ledger.Receipt {
 	author := ledger.Author(key, home)
-	if r := b.find(n.Name, author); r != nil {
+	if r := b.findOrFree(n.Name, author); r != nil {
 		return r
 	}
 	var r *ledger.Receipt
@@ -129,7 +137,7 @@ func (b *ledgers) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	isOwnTask := t.Parent == "" && t.Namespace == n.Name
 	isNew := false
 	if key != "" {
-		r = b.find(n.Name, key)
+		r = b.findOrFree(n.Name, key)
 	}
 	switch {
 	case key == "", r != nil:
@@ -183,7 +191,7 @@ func (b *ledgers) followSuccess(t *TaskRecord) {
 	}
 	r := end.receipt
 	if r == nil {
-		r = b.find(n.Name, key)
+		r = b.findOrFree(n.Name, key)
 	}
 	if r == nil {
 		if r = b.beginOwn(n, t, key, n.Version); r == nil {
@@ -206,7 +214,7 @@ func (b *ledgers) followRound(n *NamespaceRecord, part *TaskRecord, x *stepRecor
 	if x.members[x.positions[n.Name]]&memberReceipt != 0 || x.stretch.isOpen() {
 		return
 	}
-	if key := b.stepKey(x); key != "" && b.find(n.Name, key) == nil {
+	if key := b.stepKey(x); key != "" && b.findOrFree(n.Name, key) == nil {
 		r := b.beginOwn(n, part, key, n.Version)
 		b.Of(n.Name).Put(r)
 	}

@@ -25,7 +25,8 @@ type Use struct {
 // need not be exact either, because the ledger learns all changes from the namespace. It only tells a
 // new definition from a change that builds on the earlier value, and a used name from a leftover.
 func ReadCell(source string) (c Cell) {
-	words := scan(source)
+	var buffer [64]string
+	words := scan(buffer[:0], source)
 	for len(words) > 0 {
 		length := statementLength(words)
 		c.addStatement(words[:length])
@@ -139,6 +140,9 @@ func freeNames(words []string) (names []string) {
 
 // leadingNames splits a list such as "a, b" from the beginning of some words.
 func leadingNames(words []string) (names, rest []string) {
+	if len(words) > 0 && isName(words[0]) && (len(words) == 1 || words[1] != ",") {
+		return words[:1:1], words[1:] // the usual case needs no memory
+	}
 	for len(words) > 0 && isName(words[0]) {
 		names, words = append(names, words[0]), words[1:]
 		if len(words) < 2 || words[0] != "," || !isName(words[1]) {
@@ -183,9 +187,6 @@ func statementLength(words []string) int {
 	return len(words)
 }
 
-var keywords = []string{"break", "case", "chan", "const", "continue", "default", "defer", "else", "fallthrough", "for", "func", "go", "goto",
-	"if", "import", "interface", "map", "package", "range", "return", "select", "struct", "switch", "type", "var"}
-
 func isLetter(c byte) bool { return c == '_' || c >= 0x80 || ('a' <= c|0x20 && c|0x20 <= 'z') }
 func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
 
@@ -193,16 +194,20 @@ func isName(word string) bool {
 	if !isLetter(word[0]) {
 		return false
 	}
-	_, isKeyword := slices.BinarySearch(keywords, word)
-	return !isKeyword
+	switch word {
+	case "break", "case", "chan", "const", "continue", "default", "defer", "else", "fallthrough", "for", "func", "go", "goto",
+		"if", "import", "interface", "map", "package", "range", "return", "select", "struct", "switch", "type", "var":
+		return false
+	}
+	return true
 }
 
 // literal stands for a number or a string.
 const literal = "0"
 
-// scan returns the words of Go source, with the semicolons that end its lines. A message names its
+// scan appends the words of Go source, with the semicolons that end its lines. A message names its
 // function in a string, so a string with one name gives that name in parentheses.
-func scan(source string) (words []string) {
+func scan(words []string, source string) []string {
 	for source != "" {
 		word, length := nextWord(source)
 		switch {

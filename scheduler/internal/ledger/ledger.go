@@ -3,6 +3,7 @@ package ledger
 import (
 	"encoding/binary"
 	"slices"
+	"strconv"
 
 	"farm/internal/wire"
 )
@@ -29,7 +30,8 @@ const (
 type Ledger struct {
 	store     *Store
 	namespace string
-	number    uint64 // in the keys of its entries
+	number    uint64
+	prefix    string // of the keys of its entries; it has the number
 	next      uint64 // position of the next entry
 	// versionBase plus the version of the namespace gives the versions in the ledger. They keep rising in a fork.
 	versionBase uint64
@@ -85,9 +87,9 @@ type name struct {
 	early    uint64 // this later receipt has come before its turn in the present replay
 	accepted uint64 // the user has accepted its value for the receipts up to this one
 
-	lastUse    uint64 // of its present definition
+	lastUse    uint64   // of its present definition
 	uses       []uint64 // indexes of the names in that definition, such as the variables of a function
-	superseded []span // the earlier definitions that commands have used
+	superseded []span   // the earlier definitions that commands have used
 }
 
 // nameState has the fields that a restore takes back.
@@ -115,22 +117,21 @@ const (
 	retiredPart = 'r' // + version of a restore, position: a receipt that it has taken away
 )
 
-func numberedPrefix(number uint64) []byte {
-	const room = 64
-	return binary.BigEndian.AppendUint64(append(make([]byte, 0, room), contentPrefix...), number)
+// numberedPrefix ends with a slash, like the prefix of a namespace's items, because a node scans such groups quickly.
+func numberedPrefix(number uint64) string {
+	return contentPrefix + strconv.FormatUint(number, 10) + "/"
 }
 
 func (l *Ledger) key(part byte, numbers ...uint64) string {
-	b := append(numberedPrefix(l.number), part)
+	var buffer [16]byte
+	b := buffer[:0]
 	for _, n := range numbers {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
-	return string(b)
+	return l.prefix + string(part) + string(b)
 }
 
-func (l *Ledger) indexKey(key string) string {
-	return string(append(append(numberedPrefix(l.number), indexPart), key...))
-}
+func (l *Ledger) indexKey(key string) string { return l.prefix + string(indexPart) + key }
 
 // Find returns a copy of the receipt with a key, or nil. The ledger can be nil.
 func (l *Ledger) Find(key string) *Receipt {
@@ -292,6 +293,7 @@ func decodeLedger(b []byte) (*Ledger, error) {
 	for _, n := range l.numbers() {
 		*n = in.Uint()
 	}
+	l.prefix = numberedPrefix(l.number)
 	unpackFlags(in.Uint(), &l.hasUnlisted, &l.hasRetired)
 	l.firstMethod, l.Lacks, l.senders = in.String(), in.String(), readStrings(in)
 	for range in.Count() {

@@ -1,8 +1,10 @@
 package ledger
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/internal/wire"
 )
@@ -46,7 +48,9 @@ type removedLedger struct {
 	namespace string
 }
 
-func (x removedLedger) key() string { return removedPrefix + string(numberedPrefix(x.number)) }
+func (x removedLedger) key() string {
+	return string(binary.BigEndian.AppendUint64([]byte(removedPrefix), x.number))
+}
 
 // NewStore returns a store that has loaded no record.
 func NewStore(rec Records) *Store { return &Store{rec: rec, byNamespace: map[string]*Ledger{}} }
@@ -86,7 +90,8 @@ func (s *Store) Load() (err error) {
 // Check reads the entries of all ledgers through each, which passes on the records with a prefix.
 func Check(each func(prefix string, check func(key string, b []byte) error)) {
 	each(contentPrefix, func(key string, b []byte) (err error) {
-		if key[len(numberedPrefix(0))] != indexPart {
+		_, rest, _ := strings.Cut(key[len(contentPrefix):], "/")
+		if rest[0] != indexPart {
 			_, err = decodeReceipt(b)
 		}
 		return err
@@ -124,7 +129,7 @@ func (s *Store) Create(namespace string, names []string, order uint64) *Ledger {
 func (s *Store) add(l *Ledger, namespace string) {
 	s.count++
 	s.rec.Put(counterKey, wire.AppendUint([]byte{format}, s.count))
-	l.store, l.namespace, l.number = s, namespace, s.count
+	l.store, l.namespace, l.number, l.prefix = s, namespace, s.count, numberedPrefix(s.count)
 	s.byNamespace[namespace] = l
 	l.touch()
 }
@@ -154,7 +159,7 @@ func (s *Store) NeedsSweep() bool { return len(s.removed) > 0 }
 func (s *Store) Sweep() {
 	const costOfScan = 16 // in records
 	for budget := sweptAtOnce; budget > 0 && len(s.removed) > 0; budget -= costOfScan {
-		x, prefix := s.removed[0], string(numberedPrefix(s.removed[0].number))
+		x, prefix := s.removed[0], numberedPrefix(s.removed[0].number)
 		var keys []string
 		s.rec.Scan(prefix, "", func(key string, _ []byte) bool {
 			keys = append(keys, key)
