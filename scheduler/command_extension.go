@@ -27,7 +27,8 @@ const (
 	extMissed       = 28 // FireSchedule.Missed
 	extTimers       = 29 // Submit.Timers
 	extDefaultSpace = 30 // Complete.DefaultSpace
-	extNewest       = extDefaultSpace
+	extNaming       = 36 // Submit.Naming
+	extNewest       = extNaming
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -124,6 +125,9 @@ func (c *Submit) appendExtension(b []byte) []byte {
 	if len(c.Timers) > 0 {
 		w.put(extTimers, appendRestoredTimers(nil, c.Timers))
 	}
+	if c.Naming != (Naming{}) {
+		w.put(extNaming, c.Naming.append(nil))
+	}
 	return w.out
 }
 
@@ -140,6 +144,9 @@ func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 	case extTimers:
 		c.Timers = readRestoredTimers(value)
 		return len(c.Timers) > 0
+	case extNaming:
+		c.Naming = readNaming(value)
+		return c.Naming != Naming{}
 	default:
 		return false
 	}

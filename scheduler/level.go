@@ -476,6 +476,8 @@ const (
 	RestoredTimers = 12
 	// DefaultFiles is the level from which created files are kept by default. See blob_default.go.
 	DefaultFiles = 12
+	// NamespaceReceipts is the level from which AdoptWork can let named work leave receipts. See ledger.go.
+	NamespaceReceipts = 12
 )
 
 // RaiseLevel raises the feature level.
