@@ -1,0 +1,405 @@
+package scripttest
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"farm/internal/wire"
+	"farm/internal/work/group"
+	"farm/scheduler"
+)
+
+type records map[string][]byte
+
+func (r records) Get(key string) []byte        { return r[key] }
+func (r records) Put(key string, value []byte) { r[key] = append([]byte{}, value...) }
+func (r records) Delete(key string)            { delete(r, key) }
+
+func (r records) Scan(prefix, from string, fn func(string, []byte) bool) {
+	var keys []string
+	for key := range r {
+		if strings.HasPrefix(key, prefix) && key >= from {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		if !fn(key, r[key]) {
+			return
+		}
+	}
+}
+
+const bank = "bank"
+
+// farm is a scheduler with one worker. It panics if it meets something that no history explains.
+type farm struct {
+	*scheduler.State
+	records records
+	script  script
+	cells   map[string]cell // by their source
+	ids     int
+	// patience is the number of submissions and reports until the client is interrupted.
+	patience int
+	isKilled bool // such a client cannot stop its work
+	// changers has the IDs of the commands that have changed each namespace, in the order of their first changes.
+	changers map[string][]string
+}
+
+func newFarm() *farm {
+	f := &farm{records: records{}, cells: map[string]cell{}, patience: math.MaxInt, changers: map[string][]string{}}
+	f.load()
+	f.Advance(int64(time.Hour))
+	f.must(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+	f.must(&scheduler.AdoptWork{})
+	f.must(&scheduler.WorkerUp{Worker: "w", Node: "w", Incarnation: 1, Slots: 64, Has: []string{"level:10", "level:11", "level:12", "level:9"}})
+	return f
+}
+
+// load replaces the state by that of a new leader.
+func (f *farm) load() {
+	if f.State != nil {
+		f.Settle()
+	}
+	var err error
+	if f.State, err = scheduler.Load(f.records); err != nil {
+		panic(err)
+	}
+}
+
+func (f *farm) do(c scheduler.Command) scheduler.Result {
+	f.Advance(f.Now() + 1)
+	r := f.Step(c)
+	f.Effects()
+	return r
+}
+
+func (f *farm) must(c scheduler.Command) {
+	if r := f.do(c); r.Code != scheduler.OK {
+		panic(fmt.Sprintf("%T: %s", c, r.Detail))
+	}
+}
+
+func (f *farm) generatedID() string {
+	f.ids++
+	return fmt.Sprintf("%0*d", group.StepStemLength, f.ids) + group.StepBlanks
+}
+
+// field encodes the first field of a message: the source of a task, or the value in its outcome.
+func field(text string) []byte { return wire.AppendString([]byte{1<<3 | 2}, text) }
+
+func (f *farm) body(c cell) []byte {
+	f.cells[c.String()] = c
+	return field(c.String())
+}
+
+// work lets the worker end one task, and reports whether it had one.
+func (f *farm) work() bool {
+	for {
+		for _, t := range f.Assigned("w") {
+			if f.Head(t.Namespace) == t {
+				f.must(f.run(t))
+				return true
+			}
+		}
+		if due := f.NextDeadline(); due == 0 || due > f.Now()+int64(time.Second) {
+			return false
+		}
+		f.Advance(max(f.NextDeadline(), f.Now()+1))
+	}
+}
+
+// wait moves the clock, and lets the worker end all tasks.
+func (f *farm) wait(d time.Duration) {
+	for f.work() {
+	}
+	f.Advance(f.Now() + int64(d))
+	for f.work() {
+	}
+}
+
+// attempt is a cell that runs in a namespace.
+type attempt struct {
+	*farm
+	task    *scheduler.TaskRecord
+	report  *scheduler.Complete
+	changes map[string]string
+	value   uint64
+}
+
+func (f *farm) run(t *scheduler.TaskRecord) *scheduler.Complete {
+	a := &attempt{farm: f, task: t, changes: map[string]string{}}
+	a.report = &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch,
+		BaseVersion: f.Namespace(t.Namespace).Version, Status: scheduler.Success}
+	for _, s := range f.cells[wire.NewReader(t.ReadBody()[1:]).String()] {
+		a.execute(s)
+	}
+	if a.report.Status != scheduler.Success {
+		a.report.Submits = nil
+		return a.report
+	}
+	for _, key := range slices.Sorted(maps.Keys(a.changes)) {
+		if before, _ := f.Item(t.Namespace, key); string(before) != a.changes[key] {
+			a.report.Delta.Put = append(a.report.Delta.Put, scheduler.Item{Key: key, Value: []byte(a.changes[key])})
+		}
+	}
+	a.report.Outcome = field(fmt.Sprint(a.value))
+	f.noteChanger(t.Namespace, commandOf(t.ID))
+	return a.report
+}
+
+func commandOf(task string) string { return task[:strings.IndexAny(task+"/", "/-")] }
+
+func (f *farm) noteChanger(namespace, id string) {
+	if !slices.Contains(f.changers[namespace], id) && !group.IsGenerated(id) && id != "" {
+		f.changers[namespace] = append(f.changers[namespace], id)
+	}
+}
+
+func (a *attempt) item(key string) string {
+	stored, _ := a.Item(a.task.Namespace, key)
+	text := cmp.Or(a.changes[key], string(stored))
+	if text == "" {
+		a.report.Status, a.report.Cause = scheduler.Permanent, "undefined: "+key
+	}
+	return text
+}
+
+func (a *attempt) evaluate(operand string) uint64 {
+	if name, isCall := strings.CutSuffix(operand, "()"); isCall {
+		for _, s := range a.cells[a.item("d/"+name)] {
+			return a.evaluate(s.operand) + s.k
+		}
+		return 0
+	}
+	if operand == "0" {
+		return 0
+	}
+	n, _ := strconv.ParseUint(a.item("v/"+operand), 10, 64) // item has failed the attempt
+	return n
+}
+
+func (a *attempt) assign(name string, value uint64) {
+	a.changes["v/"+name], a.value = fmt.Sprint(value), value
+}
+
+func (a *attempt) send(to string, delay time.Duration, s statement) {
+	id := fmt.Sprint(a.task.ID, "/", len(a.report.Submits)+1)
+	a.report.Submits = append(a.report.Submits, &scheduler.Submit{ID: id, Namespace: to, Kind: scheduler.Run, Body: a.body(cell{s}), Delay: int64(delay)})
+}
+
+func (a *attempt) execute(s statement) {
+	switch s.action {
+	case define:
+		a.assign(s.name, a.evaluate(s.operand)+s.k)
+	case update:
+		a.assign(s.name, a.evaluate(s.name)*31+a.evaluate(s.operand)+s.k)
+	case declare:
+		a.evaluate(s.operand)
+		a.body(cell{s})
+		a.changes["d/"+s.name] = s.String()
+	case receiver:
+		a.changes["v/sum"], a.changes["d/Add"] = "0", s.String()
+	case add:
+		a.assign("sum", a.evaluate("sum")+s.k)
+	case pass:
+		members := a.script.namespaces(inGroup)
+		a.send(members[(slices.Index(members, a.task.Namespace)+1)%len(members)], 0, statement{action: add, k: a.evaluate(s.operand)})
+	case collect:
+		a.send(a.script.namespaces(inCollector)[0], 0, statement{action: add, k: a.evaluate(s.operand)})
+	case pay:
+		round, _, _ := a.RoundOf(a.task)
+		a.send(bank, time.Hour, statement{action: credit, name: fmt.Sprint(commandOf(a.task.ID), "_", a.task.Namespace, "_", max(round, 1))})
+	case credit:
+		before, _ := a.Item(bank, "v/"+s.name)
+		a.changes["v/"+s.name] = string(before) + "paid"
+	case look:
+		a.value = a.evaluate(s.operand)
+	}
+}
+
+var (
+	errInterrupted = errors.New("interrupted")
+	errFailed      = errors.New("a task has failed")
+)
+
+// refusal is the answer for which the command exits with 4.
+type refusal struct{ scheduler.Result }
+
+func (r *refusal) Error() string { return r.Detail }
+
+func answerOf(r scheduler.Result) error {
+	if r.Code == scheduler.OK || r.Code == scheduler.Duplicate {
+		return nil
+	}
+	return &refusal{r}
+}
+
+func (f *farm) isInterrupted() bool {
+	f.patience--
+	return f.patience < 0
+}
+
+// await waits for the tasks of a command, including its messages.
+func (f *farm) await() error {
+	for f.work() {
+		if f.isInterrupted() {
+			return errInterrupted
+		}
+	}
+	return nil
+}
+
+// exec runs a command of the script, and returns the values that it prints.
+func (f *farm) exec(c command, resumes bool) (values string, err error) {
+	names := f.script.namespaces(c.place)
+	switch {
+	case c.isSet:
+		return "", f.set(c, names)
+	case c.rounds > 0:
+		return "", f.loop(c, names, resumes)
+	case len(names) > 1:
+		return f.step(c, names, resumes)
+	}
+	return f.submitAll(c, "", names, []string{cmp.Or(c.id, f.generatedID())})
+}
+
+func (f *farm) set(c command, names []string) error {
+	s := c.cell[0]
+	for _, name := range names {
+		if f.isInterrupted() {
+			return errInterrupted
+		}
+		delta := scheduler.Delta{Put: []scheduler.Item{{Key: "v/" + s.name, Value: fmt.Append(nil, s.k)}}}
+		task := &scheduler.Submit{ID: f.generatedID(), Namespace: name, Kind: scheduler.Patch, Naming: scheduler.Naming{Variable: s.name, SetID: c.id}}
+		if c.id != "" {
+			task.ID = fmt.Sprintf("set-%.12x-%.12x", sha256.Sum256([]byte(c.id+name+s.name)), sha256.Sum256(delta.Encode()))
+		}
+		if f.Ledgers().SetAt(task) == 0 {
+			task.Body = delta.Encode()
+			f.noteChanger(name, c.id)
+		}
+		if err := cmp.Or(answerOf(f.do(task)), f.await()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *farm) open(c *scheduler.OpenStep) scheduler.Result {
+	r := f.do(c)
+	if r.Leftover {
+		f.must(&scheduler.ChangeStep{ID: c.ID, Change: scheduler.RemoveStep})
+		f.wait(0)
+		r = f.do(c)
+	}
+	return r
+}
+
+func (f *farm) loop(c command, names []string, resumes bool) error {
+	const anyLosses = 5 // such a limit prevents stretches, which the model of the worker lacks
+	part := &scheduler.Submit{Kind: scheduler.Run, Body: f.body(c.cell), Options: &scheduler.TaskOptions{}}
+	part.Options.FailAfterLosses = anyLosses
+	id := cmp.Or(c.id, f.generatedID())
+	if err := answerOf(f.open(&scheduler.OpenStep{ID: id, Group: names, Rounds: c.rounds, Task: part, Resume: resumes})); err != nil {
+		return err
+	}
+	if err := f.await(); err != nil {
+		if !f.isKilled {
+			f.must(&scheduler.ChangeStep{ID: id, Change: scheduler.StopStep})
+		}
+		return err
+	}
+	if f.StepInfo(id, nil).State != scheduler.Succeeded {
+		return errFailed
+	}
+	return nil
+}
+
+func (f *farm) step(c command, names []string, resumes bool) (values string, err error) {
+	open := &scheduler.OpenStep{ID: cmp.Or(c.id, f.generatedID()), Group: names, Watched: true, Resume: resumes}
+	if resumes {
+		open.Task = &scheduler.Submit{Kind: scheduler.Run, Body: f.body(c.cell)}
+	}
+	r := f.open(open)
+	if err := answerOf(r); err != nil {
+		return "", err
+	}
+	var ids []string
+	for position := range names {
+		ids = append(ids, group.TaskID(open.ID, position))
+	}
+	if r.Code == scheduler.Duplicate { // the step gets no record
+		return f.submitAll(c, "", names, ids)
+	}
+	values, err = f.submitAll(c, open.ID, names, ids)
+	if err != nil && !f.isKilled {
+		f.do(&scheduler.ChangeStep{ID: open.ID, Change: scheduler.SealStep})
+	}
+	if err == nil && len(f.StepDetails(open.ID, nil).Failed) > 0 {
+		err = errFailed
+	}
+	return values, err
+}
+
+func (f *farm) submitAll(c command, step string, names, ids []string) (values string, err error) {
+	body := f.body(c.cell)
+	for i, name := range names {
+		if f.isInterrupted() {
+			return "", errInterrupted
+		}
+		if err := answerOf(f.do(&scheduler.Submit{ID: ids[i], Namespace: name, Kind: scheduler.Run, Body: body, Step: step})); err != nil {
+			return "", err
+		}
+		if t := f.Task(ids[i]); t.Namespace != name || !bytes.Equal(t.ReadBody(), body) {
+			return "", &refusal{scheduler.Result{Code: scheduler.Conflict, Detail: "the task exists with different work"}}
+		}
+	}
+	if err := f.await(); err != nil {
+		return "", err
+	}
+	for _, id := range ids {
+		t := f.Task(id)
+		if t.State != scheduler.Succeeded {
+			return "", errFailed
+		}
+		values += " " + wire.NewReader(t.Outcome[1:]).String()
+	}
+	return values, nil
+}
+
+// change runs a task that changes a whole namespace, and reports whether it has succeeded.
+func (f *farm) change(namespace string, kind scheduler.Kind, body []byte) bool {
+	id := f.generatedID()
+	r := f.do(&scheduler.Submit{ID: id, Namespace: namespace, Kind: kind, Body: body})
+	f.wait(0)
+	return r.Code == scheduler.OK && f.Task(id).State == scheduler.Succeeded
+}
+
+func (f *farm) remove(names ...string) {
+	for _, name := range names {
+		if f.change(name, scheduler.Drop, []byte{1}) {
+			delete(f.changers, name)
+		}
+	}
+}
+
+// variables returns the values in a namespace.
+func (f *farm) variables(namespace string) map[string]string {
+	values := map[string]string{}
+	f.Items(namespace, 0, func(key string, value []byte, _ uint64) {
+		if name, isVariable := strings.CutPrefix(key, "v/"); isVariable {
+			values[name] = string(value)
+		}
+	})
+	return values
+}

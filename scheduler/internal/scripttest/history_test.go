@@ -1,0 +1,383 @@
+package scripttest
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/scheduler"
+)
+
+var (
+	histories = flag.Uint64("histories", 2000, "number of generated histories")
+	firstSeed = flag.Uint64("seed", 0, "seed of the first history")
+)
+
+const day = 24 * time.Hour
+
+// It reports the shortest history for each kind of fault.
+func TestScriptThatStartsAgainIsRightOrRefused(t *testing.T) {
+	counts, shortest := map[string]int{}, map[string]string{}
+	for seed := *firstSeed; seed < *firstSeed+*histories; seed++ {
+		h := &history{author: &author{Rand: rand.New(rand.NewPCG(seed, 0))}, farm: newFarm(), counts: counts}
+		fault := h.play()
+		if fault == "" {
+			continue
+		}
+		counts[fault]++
+		if text := fmt.Sprintf("seed %d\n%s", seed, strings.Join(h.log, "\n")); shortest[fault] == "" || len(text) < len(shortest[fault]) {
+			shortest[fault] = text
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("%6d %s", counts[kind], kind)
+	}
+	for _, fault := range slices.Sorted(maps.Keys(shortest)) {
+		t.Errorf("%s: %s", fault, shortest[fault])
+	}
+}
+
+// history is the life of one script in one farm.
+type history struct {
+	*author
+	*farm
+	counts map[string]int
+	log    []string
+	shown  []string // the lines of the script that the log has last shown
+	events []string // since the namespaces were last empty
+
+	isRightWork bool // the farm must not refuse the next start
+	hasResumed  bool // the user has accepted values that an empty farm would not have
+}
+
+// fault ends a history.
+type fault string
+
+func (h *history) note(format string, args ...any) { h.log = append(h.log, fmt.Sprintf(format, args...)) }
+
+func (h *history) fail(kind, format string, args ...any) {
+	h.note(format, args...)
+	panic(fault(fmt.Sprint(kind, " after ", slices.Compact(slices.Sorted(slices.Values(h.events))))))
+}
+
+// play returns the kind of the first fault, or "".
+func (h *history) play() (kind string) {
+	defer func() {
+		if problem := recover(); problem != nil {
+			kind = fmt.Sprint(problem)
+		}
+	}()
+	h.omitsIDs, h.hasMessages = h.oneIn(3), h.oneIn(2)
+	h.farm.script, h.isRightWork = h.author.script(), true
+	for starts := 2 + h.IntN(4); starts > 0; starts-- {
+		if starts > 1 && h.oneIn(3) {
+			h.patience, h.isKilled = h.IntN(12*h.farm.script.members), h.oneIn(2)
+		}
+		h.startAndCheck()
+		h.patience = math.MaxInt
+		h.isRightWork = h.isRightWork && h.farm.script.isNamed()
+		for range h.IntN(3) {
+			h.happen()
+		}
+	}
+	h.wait(day)
+	for name, payments := range h.variables(bank) {
+		if payments != "paid" {
+			h.fail("paid twice", "%s: %s", name, payments)
+		}
+	}
+	return ""
+}
+
+// start runs the script from its top, and returns the values of its named commands. It resumes the command at an index, unless that is -1.
+func (f *farm) start(resumed int) (values []string, end int, err error) {
+	for i, c := range f.script.commands {
+		value, err := f.exec(c, i == resumed)
+		if err != nil {
+			return nil, i, err
+		}
+		if c.id != "" {
+			values = append(values, value)
+		}
+	}
+	return values, len(f.script.commands), nil
+}
+
+// inEmptyFarm is the oracle. The farm is nil if the script fails.
+func inEmptyFarm(s script) (*farm, []string) {
+	f := newFarm()
+	f.script = s
+	values, _, err := f.start(-1)
+	if err != nil {
+		return nil, nil
+	}
+	return f, values
+}
+
+func (h *history) start(resumed int) (values []string, end int, err error) {
+	var lines []string
+	for _, c := range h.farm.script.commands {
+		lines = append(lines, h.farm.script.line(c))
+	}
+	if !slices.Equal(lines, h.shown) {
+		h.note("\t%s", strings.Join(lines, "\n\t"))
+	}
+	h.shown = lines
+	values, end, err = h.farm.start(resumed)
+	h.note("the start ends after %d commands: %v", end, err)
+	return values, end, err
+}
+
+func (h *history) startAndCheck() {
+	values, end, err := h.start(-1)
+	r, isRefused := errors.AsType[*refusal](err)
+	switch {
+	case errors.Is(err, errInterrupted):
+		h.counts["starts that were interrupted"]++
+		h.note("the client was killed: %t", h.isKilled)
+	case isRefused && h.isRightWork:
+		h.fail("right work is refused", "")
+	case isRefused:
+		h.counts["starts that were refused"]++
+		h.patience = math.MaxInt
+		h.followAdvice(r, end)
+	case h.hasResumed:
+	case err != nil:
+		h.fail("the script fails", "")
+	default:
+		h.compare(values, "wrong result")
+	}
+}
+
+// compare compares a start that has succeeded with the oracle.
+func (h *history) compare(values []string, kind string) {
+	oracle, want := inEmptyFarm(h.farm.script)
+	if h.stopsBeforeNewestReceipt() {
+		h.counts["starts that stopped before the newest receipt"]++
+		h.isRightWork, h.hasResumed = false, true
+		return
+	}
+	for _, namespace := range h.farm.script.allNamespaces() {
+		got := h.variables(namespace)
+		for name, value := range oracle.variables(namespace) {
+			if got[name] != value {
+				h.fail(kind, "%s in %s is %q, want %s", name, namespace, got[name], value)
+			}
+		}
+	}
+	if !slices.Equal(values, want) {
+		h.fail(kind+" of a command", "the commands print %q, want %q", values, want)
+	}
+	h.counts["starts that were right"]++
+	if h.isRightWork {
+		h.counts["starts that were right, and must never be refused"]++
+	}
+}
+
+// stopsBeforeNewestReceipt reports the one exception: the script lacks the last named command that has run in one of its namespaces.
+func (h *history) stopsBeforeNewestReceipt() bool {
+	return slices.ContainsFunc(h.farm.script.allNamespaces(), func(namespace string) bool {
+		ids := h.changers[namespace]
+		return len(ids) > 0 && !slices.ContainsFunc(h.farm.script.commands, func(c command) bool { return c.id == ids[len(ids)-1] })
+	})
+}
+
+// followAdvice takes one of the two ways on after the refusal of the command at an index.
+func (h *history) followAdvice(r *refusal, index int) {
+	if r.Anew != nil && h.oneIn(3) {
+		h.note("resume")
+		h.events, h.hasResumed = append(h.events, "resume"), true
+		if _, end, err := h.start(index); end <= index && errors.As(err, &r) && (end == index || r.Anew != nil) {
+			h.fail("the resumption is refused", "")
+		}
+		h.counts["refusals with a resumption"]++
+		return
+	}
+	if r.Anew == nil { // a conflict of the usual kind, such as an ID with other code
+		h.counts["refusals of an ID with other work"]++
+		h.renameAll()
+		return
+	}
+	h.note("begin anew: %+v", *r.Anew)
+	for _, id := range r.Anew.Stop {
+		h.must(&scheduler.ChangeStep{ID: id, Change: scheduler.StopStep})
+	}
+	h.wait(0)
+	h.remove(r.Anew.Remove...)
+	if r.Anew.KeepsID {
+		h.farm.script.commands[index].id = h.newID()
+	}
+	h.events = append(h.events, "anew")
+	values, _, err := h.start(-1)
+	switch {
+	case h.hasResumed:
+	case err != nil:
+		h.fail("the new beginning fails", "")
+	default:
+		h.compare(values, "wrong result of the new beginning")
+		h.counts["refusals with a new beginning"]++
+	}
+}
+
+func (h *history) renameAll() {
+	h.note("all IDs are new")
+	h.wait(0)
+	s := &h.farm.script
+	s.commands = slices.Clone(s.commands)
+	for i := range s.commands {
+		if s.commands[i].id != "" {
+			s.commands[i].id = h.newID()
+		}
+	}
+	h.events, h.isRightWork, h.hasResumed = append(h.events, "new IDs"), true, false
+}
+
+// happen lets something happen between two starts.
+func (h *history) happen() {
+	switch h.IntN(8) {
+	case 0:
+		h.note("the leader changes")
+		h.load()
+	case 1, 2:
+		d := pick(h.author, time.Hour, 9*day, 100*day, 730*day)
+		h.note("%d days pass", d/day)
+		h.wait(d)
+	case 3:
+		h.doRightWork()
+	case 4, 5:
+		h.edit()
+	default:
+		h.meddle()
+	}
+}
+
+// doRightWork does something after which the farm must not refuse the script.
+func (h *history) doRightWork() {
+	s := &h.farm.script
+	last := &s.commands[len(s.commands)-1]
+	switch h.IntN(6) {
+	case 0:
+		h.renameAll()
+	case 1:
+		if last.rounds > 0 {
+			last.rounds += 2
+			h.events = append(h.events, "more rounds")
+		}
+	case 2:
+		s.commands = append(s.commands, h.guard(*s))
+		h.events = append(h.events, "appended")
+	case 3:
+		h.runByHand(command{place: inFirst, cell: cell{{action: look, operand: "x"}}})
+	case 4:
+		h.runByHand(command{place: pick(h.author, inGroup, inFirst), cell: cell{{action: define, name: "extra", operand: "x", k: h.number()}}})
+		h.events = append(h.events, "new variable")
+	case 5:
+		c := pick(h.author, s.commands...)
+		h.wait(0)
+		if x := h.StepInfo(c.id, nil); x != nil && c.rounds > 0 {
+			h.note("remove loop %s", c.id)
+			h.do(&scheduler.ChangeStep{ID: c.id, Change: scheduler.RemoveStep})
+			h.events = append(h.events, "loop removed")
+		}
+	}
+}
+
+func (h *history) runByHand(c command) {
+	_, err := h.exec(c, false)
+	h.note("by hand: %s: %v", h.farm.script.line(c), err)
+}
+
+// edit changes the script. It keeps its last step or loop, and still works in an empty farm.
+func (h *history) edit() {
+	s := h.farm.script
+	s.commands = slices.Clone(s.commands)
+	i := h.IntN(len(s.commands))
+	c, isLast := &s.commands[i], i == len(s.commands)-1
+	kind := pick(h.author, "edited", "edited", "renamed", "inserted", "deleted", "swapped", "more rounds")
+	switch {
+	case kind == "edited" && c.cell[0].k != 0:
+		c.cell = slices.Clone(c.cell)
+		c.cell[0].k = h.number()
+		if c.id != "" && !h.oneIn(4) {
+			c.id, kind = h.newID(), "renamed"
+		}
+	case kind == "renamed":
+		c.id = h.newID()
+	case kind == "inserted":
+		s.commands = slices.Insert(s.commands, i, h.command())
+	case kind == "deleted" && !isLast:
+		s.commands = slices.Delete(s.commands, i, i+1)
+	case kind == "swapped" && i+2 < len(s.commands):
+		s.commands[i], s.commands[i+1] = s.commands[i+1], s.commands[i]
+	case kind == "more rounds" && c.rounds > 0:
+		c.rounds++
+	default:
+		return
+	}
+	if oracle, _ := inEmptyFarm(s); oracle != nil {
+		h.farm.script, h.isRightWork, h.events = s, false, append(h.events, kind)
+	}
+}
+
+// meddle changes the namespaces of the script.
+func (h *history) meddle() {
+	s := &h.farm.script
+	name, wasRight := pick(h.author, s.allNamespaces()...), h.isRightWork
+	kind := pick(h.author, "steered", "steered", "removed one", "removed all", "undone", "restored", "forked")
+	h.isRightWork, h.events = false, append(h.events, kind)
+	if kind != "steered" {
+		h.wait(0)
+	}
+	switch kind {
+	case "steered":
+		change := statement{action: pick(h.author, define, update), name: pick(h.author, "x", "y", "rate"), operand: "0", k: h.number()}
+		h.runByHand(command{place: pick(h.author, inGroup, inFirst), cell: cell{change}, isSet: change.action == define && h.oneIn(2)})
+	case "removed one":
+		h.note("remove %s", name)
+		h.remove(name)
+	case "removed all":
+		h.note("remove all")
+		h.remove(s.allNamespaces()...)
+		if !h.hasMessages {
+			h.isRightWork, h.hasResumed = true, false
+		}
+	case "undone":
+		h.undo(s.commands[len(s.commands)-1].id)
+	case "restored":
+		if n := h.Namespace(name); n != nil && n.Version > 1 {
+			version := 1 + h.Uint64N(n.Version-1)
+			h.note("restore version %d of %d in %s: %t", version, n.Version, name, h.change(name, scheduler.Restore, scheduler.RestoreBody(version)))
+		}
+	case "forked":
+		h.note("fork all")
+		for _, from := range s.allNamespaces() {
+			h.change("f"+from, scheduler.Fork, scheduler.ForkBody(from))
+			h.changers["f"+from] = slices.Clone(h.changers[from])
+		}
+		s.prefix = "f" + s.prefix
+		h.isRightWork = wasRight && h.hasEnded()
+	}
+}
+
+// hasEnded reports whether the last start has reached the end of the script.
+func (h *history) hasEnded() bool { return false }
+
+func (h *history) undo(id string) {
+	r := h.do(&scheduler.ChangeStep{ID: id, Change: scheduler.UndoStep})
+	h.note("undo %s: %s", id, r.Detail)
+	if r.Code != scheduler.OK {
+		return
+	}
+	h.wait(0)
+	x := h.StepDetails(id, nil)
+	for _, position := range x.Changed {
+		h.change(x.Group[position], scheduler.Restore, scheduler.UndoBody(id))
+	}
+}
