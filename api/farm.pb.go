@@ -5839,9 +5839,11 @@ func (x *ListNamespaces) GetLimit() uint32 {
 type GetNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Items         bool                   `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`                               // include the stored items, which a client needs to check a cell
-	WholeRound    bool                   `protobuf:"varint,130,opt,name=whole_round,json=wholeRound,proto3" json:"whole_round,omitempty"` // a member of a running loop has its content after a whole round, as for a variable
-	At            uint64                 `protobuf:"varint,131,opt,name=at,proto3" json:"at,omitempty"`                                   // as in ReadVariables, but it applies in any case
+	Items         bool                   `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`                                    // include the stored items, which a client needs to check a cell
+	WholeRound    bool                   `protobuf:"varint,130,opt,name=whole_round,json=wholeRound,proto3" json:"whole_round,omitempty"`      // a member of a running loop has its content after a whole round, as for a variable
+	At            uint64                 `protobuf:"varint,131,opt,name=at,proto3" json:"at,omitempty"`                                        // as in ReadVariables, but it applies in any case
+	Receipts      bool                   `protobuf:"varint,156,opt,name=receipts,proto3" json:"receipts,omitempty"`                            // with items and without at: include the first page of the receipts
+	ReceiptsPage  []byte                 `protobuf:"bytes,157,opt,name=receipts_page,json=receiptsPage,proto3" json:"receipts_page,omitempty"` // a Namespace.next_receipts_page; the answer has only that page, or is CONFLICT if the namespace is gone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5902,6 +5904,20 @@ func (x *GetNamespace) GetAt() uint64 {
 		return x.At
 	}
 	return 0
+}
+
+func (x *GetNamespace) GetReceipts() bool {
+	if x != nil {
+		return x.Receipts
+	}
+	return false
+}
+
+func (x *GetNamespace) GetReceiptsPage() []byte {
+	if x != nil {
+		return x.ReceiptsPage
+	}
+	return nil
 }
 
 type DropNamespace struct {
@@ -6159,11 +6175,13 @@ func (x *ForkNamespace) GetFrom() string {
 // ImportNamespace creates a namespace from exported items. It fails if the namespace already
 // exists.
 type ImportNamespace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Items         []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`   // their versions are ignored
-	Timers        []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit; needs feature level 12
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Items     []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`   // their versions are ignored
+	Timers    []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit; needs feature level 12
+	// The pages of Namespace.receipts, in chunks of less than 128 KiB. A farm that keeps no receipts yet ignores them.
+	Receipts      *Manifest `protobuf:"bytes,32,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6222,6 +6240,13 @@ func (x *ImportNamespace) GetItems() []*Item {
 func (x *ImportNamespace) GetTimers() []*RestoredTimer {
 	if x != nil {
 		return x.Timers
+	}
+	return nil
+}
+
+func (x *ImportNamespace) GetReceipts() *Manifest {
+	if x != nil {
+		return x.Receipts
 	}
 	return nil
 }
@@ -11081,22 +11106,24 @@ func (x *NamespaceList) GetMore() bool {
 }
 
 type Namespace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Worker        string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
-	Items         uint64                 `protobuf:"varint,5,opt,name=items,proto3" json:"items,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Queue         uint64                 `protobuf:"varint,7,opt,name=queue,proto3" json:"queue,omitempty"`
-	Created       int64                  `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`
-	Changed       int64                  `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`
-	Variables     []*VariableInfo        `protobuf:"bytes,10,rep,name=variables,proto3" json:"variables,omitempty"`
-	Declarations  []*Declaration         `protobuf:"bytes,11,rep,name=declarations,proto3" json:"declarations,omitempty"`
-	Stored        []*Item                `protobuf:"bytes,12,rep,name=stored,proto3" json:"stored,omitempty"`
-	Engine        string                 `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version          uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Epoch            uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Worker           string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
+	Items            uint64                 `protobuf:"varint,5,opt,name=items,proto3" json:"items,omitempty"`
+	Bytes            uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Queue            uint64                 `protobuf:"varint,7,opt,name=queue,proto3" json:"queue,omitempty"`
+	Created          int64                  `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`
+	Changed          int64                  `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`
+	Variables        []*VariableInfo        `protobuf:"bytes,10,rep,name=variables,proto3" json:"variables,omitempty"`
+	Declarations     []*Declaration         `protobuf:"bytes,11,rep,name=declarations,proto3" json:"declarations,omitempty"`
+	Stored           []*Item                `protobuf:"bytes,12,rep,name=stored,proto3" json:"stored,omitempty"`
+	Engine           string                 `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`                                               // as in Work
+	Receipts         []byte                 `protobuf:"bytes,85,opt,name=receipts,proto3" json:"receipts,omitempty"`                                           // one page; all pages are joined in their order
+	NextReceiptsPage []byte                 `protobuf:"bytes,86,opt,name=next_receipts_page,json=nextReceiptsPage,proto3" json:"next_receipts_page,omitempty"` // empty after the last one
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Namespace) Reset() {
@@ -11218,6 +11245,20 @@ func (x *Namespace) GetEngine() string {
 		return x.Engine
 	}
 	return ""
+}
+
+func (x *Namespace) GetReceipts() []byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
+func (x *Namespace) GetNextReceiptsPage() []byte {
+	if x != nil {
+		return x.NextReceiptsPage
+	}
+	return nil
 }
 
 // History contains the versions that the farm keeps, the newest first.
@@ -21684,13 +21725,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eListNamespaces\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"k\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xae\x01\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\bR\x05items\x12 \n" +
 	"\vwhole_round\x18\x82\x01 \x01(\bR\n" +
 	"wholeRound\x12\x0f\n" +
-	"\x02at\x18\x83\x01 \x01(\x04R\x02at\"U\n" +
+	"\x02at\x18\x83\x01 \x01(\x04R\x02at\x12\x1b\n" +
+	"\breceipts\x18\x9c\x01 \x01(\bR\breceipts\x12$\n" +
+	"\rreceipts_page\x18\x9d\x01 \x01(\fR\freceiptsPage\"U\n" +
 	"\rDropNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
@@ -21708,12 +21751,13 @@ const file_farm_proto_rawDesc = "" +
 	"\rForkNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\tR\x04from\"\x94\x01\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"\xc3\x01\n" +
 	"\x0fImportNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12#\n" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\x12.\n" +
-	"\x06timers\x18\a \x03(\v2\x16.farm.v1.RestoredTimerR\x06timers\"\x84\x01\n" +
+	"\x06timers\x18\a \x03(\v2\x16.farm.v1.RestoredTimerR\x06timers\x12-\n" +
+	"\breceipts\x18  \x01(\v2\x11.farm.v1.ManifestR\breceipts\"\x84\x01\n" +
 	"\rRestoredTimer\x12#\n" +
 	"\x04task\x18\x01 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -22201,7 +22245,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x12.farm.v1.NamespaceR\n" +
 	"namespaces\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\x8b\x03\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xd5\x03\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
@@ -22216,7 +22260,9 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\v2\x15.farm.v1.VariableInfoR\tvariables\x128\n" +
 	"\fdeclarations\x18\v \x03(\v2\x14.farm.v1.DeclarationR\fdeclarations\x12%\n" +
 	"\x06stored\x18\f \x03(\v2\r.farm.v1.ItemR\x06stored\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\"l\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\x12\x1a\n" +
+	"\breceipts\x18U \x01(\fR\breceipts\x12,\n" +
+	"\x12next_receipts_page\x18V \x01(\fR\x10nextReceiptsPage\"l\n" +
 	"\aHistory\x12,\n" +
 	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\x12\x13\n" +
 	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x16\n" +
@@ -23624,239 +23670,240 @@ var file_farm_proto_depIdxs = []int32{
 	165, // 138: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
 	164, // 139: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	58,  // 140: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	14,  // 141: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	61,  // 142: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	63,  // 143: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	233, // 144: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	166, // 145: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	234, // 146: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	64,  // 147: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	65,  // 148: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	65,  // 149: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	80,  // 150: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	127, // 151: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	83,  // 152: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	83,  // 153: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	165, // 154: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	165, // 155: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	146, // 156: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	79,  // 157: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	14,  // 158: farm.v1.Task.options:type_name -> farm.v1.Submit
-	165, // 159: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	235, // 160: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	12,  // 161: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	13,  // 162: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	82,  // 163: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	80,  // 164: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	157, // 165: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	80,  // 166: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	83,  // 167: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	83,  // 168: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	165, // 169: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	13,  // 170: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	82,  // 171: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	80,  // 172: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	85,  // 173: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	80,  // 174: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	78,  // 175: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	87,  // 176: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	47,  // 177: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	78,  // 178: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	78,  // 179: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	78,  // 180: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	78,  // 181: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	93,  // 182: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	236, // 183: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	96,  // 184: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	97,  // 185: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	97,  // 186: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	97,  // 187: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	97,  // 188: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	97,  // 189: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	98,  // 190: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	97,  // 191: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	120, // 192: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	101, // 193: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	157, // 194: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	11,  // 195: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	237, // 196: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	166, // 197: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	106, // 198: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	107, // 199: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	165, // 200: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	111, // 201: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	116, // 202: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	117, // 203: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	164, // 204: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	113, // 205: farm.v1.History.versions:type_name -> farm.v1.Version
-	78,  // 206: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	238, // 207: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	78,  // 208: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	63,  // 209: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	72,  // 210: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	121, // 211: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	120, // 212: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	119, // 213: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	118, // 214: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	132, // 215: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	141, // 216: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	40,  // 217: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	203, // 218: farm.v1.Status.security:type_name -> farm.v1.Security
-	128, // 219: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	125, // 220: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	126, // 221: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	140, // 222: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	193, // 223: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	129, // 224: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	133, // 225: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	156, // 226: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	156, // 227: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	142, // 228: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	145, // 229: farm.v1.Event.output:type_name -> farm.v1.Output
-	146, // 230: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	78,  // 231: farm.v1.Event.task:type_name -> farm.v1.Task
-	155, // 232: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	162, // 233: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	161, // 234: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	161, // 235: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	145, // 236: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	146, // 237: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	154, // 238: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	150, // 239: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	152, // 240: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	149, // 241: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	148, // 242: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	165, // 243: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 244: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	165, // 245: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	153, // 246: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	161, // 247: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	161, // 248: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	156, // 249: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	239, // 250: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 251: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	164, // 252: farm.v1.Complete.put:type_name -> farm.v1.Item
-	81,  // 253: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	14,  // 254: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	181, // 255: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	182, // 256: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	187, // 257: farm.v1.Complete.access:type_name -> farm.v1.Access
-	163, // 258: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	165, // 259: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	157, // 260: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	165, // 261: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	165, // 262: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	167, // 263: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	165, // 264: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	165, // 265: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	165, // 266: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	165, // 267: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	165, // 268: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 269: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 270: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 271: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	175, // 272: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	176, // 273: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	177, // 274: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	161, // 275: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	161, // 276: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	161, // 277: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	161, // 278: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	151, // 279: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	176, // 280: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	149, // 281: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	148, // 282: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	63,  // 283: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	183, // 284: farm.v1.Assign.load:type_name -> farm.v1.Load
-	184, // 285: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	165, // 286: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	179, // 287: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	180, // 288: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	156, // 289: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	166, // 290: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	178, // 291: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	165, // 292: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	164, // 293: farm.v1.Load.items:type_name -> farm.v1.Item
-	185, // 294: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	161, // 295: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	186, // 296: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	164, // 297: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	186, // 298: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	188, // 299: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	49,  // 300: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	164, // 301: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	187, // 302: farm.v1.Commit.access:type_name -> farm.v1.Access
-	48,  // 303: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	186, // 304: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	186, // 305: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	192, // 306: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	109, // 307: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 308: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	193, // 309: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	193, // 310: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 311: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	9,   // 312: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	204, // 313: farm.v1.Security.token:type_name -> farm.v1.Token
-	204, // 314: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	204, // 315: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	213, // 316: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	14,  // 317: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 318: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	223, // 319: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	225, // 320: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	226, // 321: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	165, // 322: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	225, // 323: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	224, // 324: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	240, // 325: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	78,  // 326: farm.v1.Step.failed:type_name -> farm.v1.Task
-	228, // 327: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	228, // 328: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 329: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 330: farm.v1.Farm.One:input_type -> farm.v1.Call
-	143, // 331: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	218, // 332: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	147, // 333: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	158, // 334: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	160, // 335: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	168, // 336: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	170, // 337: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	172, // 338: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	134, // 339: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	172, // 340: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	136, // 341: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	138, // 342: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	194, // 343: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	195, // 344: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	199, // 345: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	196, // 346: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	197, // 347: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	201, // 348: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 349: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 350: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	144, // 351: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	219, // 352: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	174, // 353: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	159, // 354: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	160, // 355: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	169, // 356: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	171, // 357: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	173, // 358: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	135, // 359: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	173, // 360: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	137, // 361: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	139, // 362: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	132, // 363: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	200, // 364: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	200, // 365: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	200, // 366: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	198, // 367: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	202, // 368: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	349, // [349:369] is the sub-list for method output_type
-	329, // [329:349] is the sub-list for method input_type
-	329, // [329:329] is the sub-list for extension type_name
-	329, // [329:329] is the sub-list for extension extendee
-	0,   // [0:329] is the sub-list for field type_name
+	165, // 141: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
+	14,  // 142: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	61,  // 143: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	63,  // 144: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	233, // 145: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	166, // 146: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	234, // 147: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	64,  // 148: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	65,  // 149: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	65,  // 150: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	80,  // 151: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	127, // 152: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	83,  // 153: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	83,  // 154: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	165, // 155: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	165, // 156: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	146, // 157: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	79,  // 158: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	14,  // 159: farm.v1.Task.options:type_name -> farm.v1.Submit
+	165, // 160: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	235, // 161: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	12,  // 162: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	13,  // 163: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	82,  // 164: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	80,  // 165: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	157, // 166: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	80,  // 167: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	83,  // 168: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	83,  // 169: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	165, // 170: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	13,  // 171: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	82,  // 172: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	80,  // 173: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	85,  // 174: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	80,  // 175: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	78,  // 176: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	87,  // 177: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	47,  // 178: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	78,  // 179: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	78,  // 180: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	78,  // 181: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	78,  // 182: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	93,  // 183: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	236, // 184: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	96,  // 185: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	97,  // 186: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	97,  // 187: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	97,  // 188: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	97,  // 189: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	97,  // 190: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	98,  // 191: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	97,  // 192: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	120, // 193: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	101, // 194: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	157, // 195: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	11,  // 196: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	237, // 197: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	166, // 198: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	106, // 199: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	107, // 200: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	165, // 201: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	111, // 202: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	116, // 203: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	117, // 204: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	164, // 205: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	113, // 206: farm.v1.History.versions:type_name -> farm.v1.Version
+	78,  // 207: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	238, // 208: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	78,  // 209: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	63,  // 210: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	72,  // 211: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	121, // 212: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	120, // 213: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	119, // 214: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	118, // 215: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	132, // 216: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	141, // 217: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	40,  // 218: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	203, // 219: farm.v1.Status.security:type_name -> farm.v1.Security
+	128, // 220: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	125, // 221: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	126, // 222: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	140, // 223: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	193, // 224: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	129, // 225: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	133, // 226: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	156, // 227: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	156, // 228: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	142, // 229: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	145, // 230: farm.v1.Event.output:type_name -> farm.v1.Output
+	146, // 231: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	78,  // 232: farm.v1.Event.task:type_name -> farm.v1.Task
+	155, // 233: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	162, // 234: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	161, // 235: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	161, // 236: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	145, // 237: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	146, // 238: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	154, // 239: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	150, // 240: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	152, // 241: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	149, // 242: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	148, // 243: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	165, // 244: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 245: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	165, // 246: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	153, // 247: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	161, // 248: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	161, // 249: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	156, // 250: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	239, // 251: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 252: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	164, // 253: farm.v1.Complete.put:type_name -> farm.v1.Item
+	81,  // 254: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	14,  // 255: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	181, // 256: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	182, // 257: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	187, // 258: farm.v1.Complete.access:type_name -> farm.v1.Access
+	163, // 259: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	165, // 260: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	157, // 261: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	165, // 262: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	165, // 263: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	167, // 264: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	165, // 265: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	165, // 266: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	165, // 267: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	165, // 268: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	165, // 269: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 270: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 271: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 272: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	175, // 273: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	176, // 274: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	177, // 275: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	161, // 276: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	161, // 277: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	161, // 278: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	161, // 279: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	151, // 280: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	176, // 281: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	149, // 282: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	148, // 283: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	63,  // 284: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	183, // 285: farm.v1.Assign.load:type_name -> farm.v1.Load
+	184, // 286: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	165, // 287: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	179, // 288: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	180, // 289: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	156, // 290: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	166, // 291: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	178, // 292: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	165, // 293: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	164, // 294: farm.v1.Load.items:type_name -> farm.v1.Item
+	185, // 295: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	161, // 296: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	186, // 297: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	164, // 298: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	186, // 299: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	188, // 300: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	49,  // 301: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	164, // 302: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	187, // 303: farm.v1.Commit.access:type_name -> farm.v1.Access
+	48,  // 304: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	186, // 305: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	186, // 306: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	192, // 307: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	109, // 308: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 309: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	193, // 310: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	193, // 311: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 312: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	9,   // 313: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	204, // 314: farm.v1.Security.token:type_name -> farm.v1.Token
+	204, // 315: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	204, // 316: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	213, // 317: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	14,  // 318: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 319: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	223, // 320: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	225, // 321: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	226, // 322: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	165, // 323: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	225, // 324: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	224, // 325: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	240, // 326: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	78,  // 327: farm.v1.Step.failed:type_name -> farm.v1.Task
+	228, // 328: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	228, // 329: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 330: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 331: farm.v1.Farm.One:input_type -> farm.v1.Call
+	143, // 332: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	218, // 333: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	147, // 334: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	158, // 335: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	160, // 336: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	168, // 337: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	170, // 338: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	172, // 339: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	134, // 340: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	172, // 341: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	136, // 342: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	138, // 343: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	194, // 344: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	195, // 345: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	199, // 346: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	196, // 347: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	197, // 348: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	201, // 349: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 350: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 351: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	144, // 352: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	219, // 353: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	174, // 354: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	159, // 355: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	160, // 356: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	169, // 357: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	171, // 358: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	173, // 359: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	135, // 360: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	173, // 361: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	137, // 362: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	139, // 363: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	132, // 364: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	200, // 365: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	200, // 366: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	200, // 367: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	198, // 368: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	202, // 369: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	350, // [350:370] is the sub-list for method output_type
+	330, // [330:350] is the sub-list for method input_type
+	330, // [330:330] is the sub-list for extension type_name
+	330, // [330:330] is the sub-list for extension extendee
+	0,   // [0:330] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
