@@ -162,6 +162,9 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	}
 	n.Version = record.Version
 	content.Items(n.name, 0, func(key string, value []byte, _ uint64) { n.Items[key] = value })
+	if receipts := s.Ledgers().Export(n.name); receipts != nil {
+		n.Items[scheduler.ReceiptsItem] = receipts
+	}
 	for _, t := range slices.Concat(unrepaired(s, n.name), s.Live(n.name, "", math.MaxInt)) {
 		timer, returns := t.ForRestore(s.Shift)
 		if !returns {

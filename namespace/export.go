@@ -19,7 +19,7 @@ import (
 // unsigned varints (encoding/binary) in their shortest form:
 //
 //	8 bytes    exportMagic
-//	byte       exportVersion
+//	byte       exportVersion, or plainVersion if no item has the key ReceiptsItem
 //	           length of the name, name
 //	           version of the namespace
 //	           number of items
@@ -27,8 +27,12 @@ import (
 //	32 bytes   SHA-256 of all preceding bytes
 const (
 	exportMagic   = "farmname"
-	exportVersion = 1
+	plainVersion  = 1
+	exportVersion = 2
 )
+
+// ReceiptsItem is the key under which an export has the receipts of the named work in its namespace.
+const ReceiptsItem = item.ReceiptsKey
 
 // Limits of an exported file.
 const (
@@ -54,6 +58,14 @@ type Export struct {
 	Items   Items
 }
 
+// format returns the oldest format that can hold the export.
+func (e *Export) format() byte {
+	if _, hasReceipts := e.Items[ReceiptsItem]; hasReceipts {
+		return exportVersion
+	}
+	return plainVersion
+}
+
 // size returns the size of the file in bytes.
 func (e *Export) size() int64 {
 	n := int64(len(exportMagic) + 1 + len(appendWithLength(nil, []byte(e.Name))) + sha256.Size)
@@ -76,7 +88,7 @@ func (e *Export) Write(to io.Writer) error {
 	hash := sha256.New()
 	w := bufio.NewWriterSize(to, 64<<10)
 	fileAndHash := io.MultiWriter(w, hash)
-	b := append([]byte(exportMagic), exportVersion)
+	b := append([]byte(exportMagic), e.format())
 	b = appendWithLength(b, []byte(e.Name))
 	b = binary.AppendUvarint(b, e.Version)
 	b = binary.AppendUvarint(b, uint64(len(e.Items)))
@@ -126,7 +138,7 @@ func ReadExport(r io.Reader) (*Export, error) {
 		return nil, fmt.Errorf("%w: it does not match its checksum", ErrNotExport)
 	}
 	e, ok := parseExport(body[1 : len(body)-sha256.Size])
-	if !ok || body[0] == 0 {
+	if !ok || body[0] != e.format() {
 		return nil, fmt.Errorf("%w: it is malformed", ErrNotExport)
 	}
 	return e, nil

@@ -100,7 +100,7 @@ func parseItems(items Items) (parsedItems, error) {
 			v, err = item.ParseVar(k, b)
 			p.vars[name] = v.Type
 		case item.HeaderPrefix:
-			if k != item.EngineKey {
+			if k != item.EngineKey && k != item.ReceiptsKey {
 				err = fmt.Errorf("%w: key %q", ErrCorrupt, k)
 				break
 			}

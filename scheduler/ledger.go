@@ -25,6 +25,7 @@ import (
 //	ledger_tasks.go   a receipt answers the submission of a task
 //	ledger_steps.go   receipts answer or refuse the command of a step or loop
 //	ledger_refusal.go the words and the advice of that refusal
+//	ledger_import.go  receipts travel with an export
 //	ledger_adopt.go   the work from before the first receipt
 //
 // The messages, timers and writes of a command count as its work. Outside its group they leave receipts

@@ -337,12 +337,15 @@ func (b *ledgers) export(namespace string) []byte {
 	if l == nil {
 		return nil
 	}
-	return l.Export(b.namespaces.getOrEmpty(namespace).Version, func(r *ledger.Receipt) {
-		if x := b.steps.open[strings.TrimSuffix(r.Key, groupMark)]; r.Kind == ledger.Loop && x != nil && x.serial == r.Order {
-			r.Rounds = x.roundsAt(int(r.Rounds.Place))
-			r.Rounds.IsTorn = r.Rounds.IsTorn && !x.showsWholeRounds()
-		}
-	})
+	return l.Export(b.namespaces.getOrEmpty(namespace).Version, b.updateRounds)
+}
+
+// updateRounds gives the copy of a receipt the figures of its open loop.
+func (b *ledgers) updateRounds(r *ledger.Receipt) {
+	if x := b.steps.open[strings.TrimSuffix(r.Key, groupMark)]; r.Kind == ledger.Loop && x != nil && x.serial == r.Order {
+		r.Rounds = x.roundsAt(int(r.Rounds.Place))
+		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.showsWholeRounds()
+	}
 }
 
 func (b *ledgers) mustImport(namespace string, exported []byte) {

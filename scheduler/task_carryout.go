@@ -1,6 +1,9 @@
 package scheduler
 
-import "farm/internal/work/source"
+import (
+	"farm/internal/work/source"
+	"farm/scheduler/internal/ledger"
+)
 
 // namespaceStore changes data and knows nothing of its consequences. The methods here call it for a task,
 // and then wake the blocked tasks and tell the workers.
@@ -20,11 +23,16 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		r = s.commit(t)
 	default:
 		var c Delta
+		var receipts *ledger.Copy
 		c, r = s.planChange(n, t)
+		if r.Code == OK {
+			receipts, r = s.ledgers.takeReceipts(&c, s.blobs.chunks)
+		}
 		if r.Code == OK {
 			s.remarkOnRequests(t)
 			s.ledgers.followReplacement(n, t, &c, s.Level)
 			s.change(n, t, &c)
+			s.ledgers.followImport(n, receipts)
 			s.namespaces.finishUndo(n, t, &s.steps, s.moment())
 			s.remarkOnContent(t)
 		}

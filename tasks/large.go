@@ -104,7 +104,10 @@ func selectImportChunks(keys []string, sizes []int) []bool {
 // storedItems reads the items of the namespace in their stored form, with the manifests of large
 // ones. Without wholeRound, it reads the content that the next task will find.
 func (n *Namespace) storedItems(ctx context.Context, wholeRound bool) (*api.Namespace, error) {
-	q := &api.GetNamespace{Name: n.name, Items: true, WholeRound: wholeRound, At: n.frozenAt}
+	return n.getNamespace(ctx, &api.GetNamespace{Name: n.name, Items: true, WholeRound: wholeRound, At: n.frozenAt})
+}
+
+func (n *Namespace) getNamespace(ctx context.Context, q *api.GetNamespace) (*api.Namespace, error) {
 	r, err := n.read(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: q}})
 	if err != nil {
 		return nil, fmt.Errorf("namespace %s: %w", n.name, err)
@@ -113,9 +116,10 @@ func (n *Namespace) storedItems(ctx context.Context, wholeRound bool) (*api.Name
 }
 
 // readContents reads the items of the namespace and fetches the large ones whose keys are wanted.
+// The receipts count as such an item.
 func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bool) (*Contents, error) {
 	for try := 1; ; try++ {
-		ns, err := n.storedItems(ctx, true)
+		ns, err := n.getNamespace(ctx, &api.GetNamespace{Name: n.name, Items: true, WholeRound: true, At: n.frozenAt, Receipts: wanted(receiptsItem)})
 		if err != nil {
 			return nil, err
 		}
@@ -131,7 +135,7 @@ func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bo
 		}
 		switch {
 		case err == nil:
-			return c, nil
+			return n.withReceipts(ctx, c, ns)
 		case !errors.Is(err, chunk.ErrMismatch):
 			return nil, fmt.Errorf("namespace %s: %w", n.name, err)
 		case try == maxExportTries:

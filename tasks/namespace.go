@@ -256,8 +256,8 @@ type Contents struct {
 	Items   map[string][]byte
 }
 
-// Export returns the whole content of the namespace. Errors include ErrLimit if the small values
-// are too many for one answer, and ErrConflict if the namespace kept changing.
+// Export returns the whole content of the namespace, with the receipts of its named work. Errors
+// include ErrLimit if the small values are too many for one answer, and ErrConflict if the namespace kept changing.
 // The content has no timers, so Export logs a warning that names them. A member of a running loop has its content after a
 // whole round, and Export warns if a loop has failed there.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
@@ -286,10 +286,12 @@ func (n *Namespace) ImportWithTimers(ctx context.Context, items map[string][]byt
 	if err := n.check(); err != nil {
 		return err
 	}
-	q := &api.ImportNamespace{Id: NewID(), Namespace: n.name, Timers: timers}
+	receipts, chunksOfReceipts := splitReceipts(items[receiptsItem])
+	q := &api.ImportNamespace{Id: NewID(), Namespace: n.name, Timers: timers, Receipts: receipts}
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(items)), func(key string) bool { return key == receiptsItem })
 	var err error
-	if q.Items, err = n.importItems(ctx, slices.Sorted(maps.Keys(items)), items); err == nil {
-		err = n.c.uploadChunks(ctx, chunks)
+	if q.Items, err = n.importItems(ctx, keys, items); err == nil {
+		err = n.c.uploadChunks(ctx, append(chunksOfReceipts, chunks...))
 	}
 	if err != nil {
 		return fmt.Errorf("import into %s: %w", n.name, err)

@@ -36,6 +36,9 @@ const (
 // EngineKey is the key of the item that names the engine of a namespace.
 const EngineKey = HeaderPrefix + "engine"
 
+// ReceiptsKey is the key of the receipts in an export. Only the scheduler reads them.
+const ReceiptsKey = HeaderPrefix + "receipts"
+
 // Decl is a declaration.
 type Decl struct {
 	Ordinal int

@@ -23,9 +23,10 @@ func (n *Service) submitNamespaceTask(c *route.Call, q interface {
 // importItems creates a namespace with the given items. The change fits only a namespace that
 // does not exist. Clients send the chunks of large items before the request.
 func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
-	loop, level := "", uint64(0)
+	loop, level, keepsReceipts := "", uint64(0), false
 	n.store.FSM.View(func(s *scheduler.State) {
 		level = s.Level
+		keepsReceipts, _ = s.Ledgers().AreKept()
 		if versionOf(s, q.GetNamespace()) > 0 && s.Task(q.GetId()) == nil {
 			loop = s.Membership(q.GetNamespace()).Loop
 		}
@@ -50,7 +51,17 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		if m == nil {
 			x.Value = it.GetValue()
 		}
-		change.Put = append(change.Put, x)
+		if x.Key != scheduler.ReceiptsItem {
+			change.Put = append(change.Put, x)
+		}
+	}
+	receipts, err := transfer.DecodeManifest(q.GetReceipts())
+	switch {
+	case err != nil, receipts != nil && receipts.Size > scheduler.MaxReceiptsBytes:
+		c.Fail(api.Code_INVALID, "the receipts of the import are damaged, or have more than %d bytes", scheduler.MaxReceiptsBytes)
+		return
+	case receipts != nil && keepsReceipts:
+		change.Put = append(change.Put, scheduler.Item{Key: scheduler.ReceiptsItem, Manifest: receipts})
 	}
 	change.Sort()
 	if total := change.Total(); total > scheduler.MaxImportBytes {
@@ -90,7 +101,15 @@ func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *sch
 		c.FailWith(values.NamespaceError(q.GetNamespace(), "", err))
 		return false
 	}
-	if len(items) != len(change.Put) || len(items) == 0 {
+	count := len(items)
+	if receipts, has := items[scheduler.ReceiptsItem]; has {
+		if r := scheduler.CheckReceipts(receipts); r.Code != scheduler.OK {
+			n.refuse(c, r)
+			return false
+		}
+		count--
+	}
+	if len(items) != len(change.Put) || count == 0 {
 		c.Fail(api.Code_INVALID, "an import needs at least one item, and must not contain an item twice")
 		return false
 	}

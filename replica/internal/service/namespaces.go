@@ -12,6 +12,10 @@ import (
 )
 
 func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
+	if len(q.ReceiptsPage) > 0 {
+		n.getReceiptsPage(c, q)
+		return
+	}
 	var v *api.Namespace
 	var list values.ItemList
 	var versions []uint64
@@ -34,6 +38,9 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 		if q.Items && inlineBytes > MaxStoredBytes {
 			return
 		}
+		if q.Items && q.Receipts && q.At == 0 {
+			v.Receipts, v.NextReceiptsPage, _ = now.Ledgers().ExportPage(q.Name, nil, firstReceiptsPage, now.Token(c.By))
+		}
 		s.StoredItems(q.Name, 0, func(it scheduler.Item, version uint64) { list, versions = append(list, it), append(versions, version) })
 	})
 	switch {
@@ -48,6 +55,24 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	default:
 		n.showNamespace(c, q, v, list, versions)
 	}
+}
+
+// Sizes of the pages of receipts, in bytes. The first one shares its answer with the items.
+const (
+	firstReceiptsPage = 512 << 10
+	laterReceiptsPage = 5 << 20
+)
+
+func (n *Service) getReceiptsPage(c *route.Call, q *api.GetNamespace) {
+	v, ok := &api.Namespace{Name: q.Name}, false
+	n.store.FSM.View(func(s *scheduler.State) {
+		v.Receipts, v.NextReceiptsPage, ok = s.Ledgers().ExportPage(q.Name, q.ReceiptsPage, laterReceiptsPage, s.Token(c.By))
+	})
+	if !ok {
+		c.Fail(api.Code_CONFLICT, "namespace %s was removed while it was read: try again", q.Name)
+		return
+	}
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
 }
 
 // showNamespace answers with the stored items of a namespace, or with a description of its

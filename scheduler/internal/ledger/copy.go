@@ -1,21 +1,60 @@
 package ledger
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"farm/internal/wire"
 )
 
+// Limits of a copy. Each ledger obeys them.
+const (
+	MaxCopyBytes = MaxLastingBytes + MaxPassingBytes + 32<<20 // the rest is for its names
+	maxEntries   = 2 * (MaxLasting + MaxPassing)
+	maxKeyBytes  = 1 << 10
+	maxRounds    = 1_000_000_000
+)
+
 // Export returns the ledger for a copy of its namespace, which has the given version. complete can
 // bring each receipt up to date.
 func (l *Ledger) Export(version uint64, complete func(*Receipt)) []byte {
-	b := wire.AppendBytes(wire.AppendUint([]byte{format}, version), l.record())
+	b, _, _ := l.ExportPage(version, nil, math.MaxInt, complete)
+	return b
+}
+
+// ExportPage is like Export, but returns about size bytes, and the name of the next page unless this is the last.
+// page is nil for the first one. ok is false if the page belongs to another ledger.
+//
+// The first page has the names and the newest entries. Only such entries change, so the pages fit
+// together even if the namespace works on between them.
+func (l *Ledger) ExportPage(version uint64, page []byte, size int, complete func(*Receipt)) (b, next []byte, ok bool) {
+	end := l.next
+	if in := wire.NewReader(page); len(page) == 0 {
+		b = wire.AppendBytes(wire.AppendUint([]byte{format}, version), l.record())
+	} else if in.Uint() != l.number {
+		return nil, nil, false
+	} else {
+		end = in.Uint()
+	}
+	var entries []*Receipt
+	total := uint64(len(b))
 	l.entriesFrom(0, func(r *Receipt) bool {
-		complete(r)
-		b = wire.AppendBytes(b, r.record())
+		if r.position >= end {
+			return false
+		}
+		entries, total = append(entries, r), total+r.storedBytes
+		for total > uint64(size) && len(entries) > 1 {
+			entries, total = entries[1:], total-entries[0].storedBytes
+			next = appendNumbers(next[:0], l.number, entries[0].position)
+		}
 		return true
 	})
-	return b
+	for _, r := range entries {
+		complete(r)
+		b = wire.AppendBytes(b, r.record())
+	}
+	return b, next, true
 }
 
 // Copy is a decoded result of Export.
@@ -38,28 +77,30 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	const greatest = 1 << 60 // leaves room to count on
 	isBeyond := func(index uint64) bool { return index >= uint64(len(l.names)) }
 	usesUnknownName := func(n name) bool { return slices.ContainsFunc(n.uses, isBeyond) }
-	if len(l.indexOf) != len(l.names) || slices.ContainsFunc(l.names, usesUnknownName) || max(l.next, l.versionBase, version) > greatest {
+	isTooLarge := len(b) > MaxCopyBytes || len(l.senders) > maxSenders || len(l.Lacks) > maxKeyBytes
+	if isTooLarge || len(l.indexOf) != len(l.names) || slices.ContainsFunc(l.names, usesUnknownName) || max(l.next, l.versionBase, version) > greatest {
 		return nil, wire.ErrCorrupt
 	}
 	l.versionBase += version
 	l.lasting, l.passing, l.recent, l.hasRetired, l.displaced = amount{}, amount{}, nil, false, 0
 	c, hasKey := &Copy{ledger: l}, map[string]bool{}
 	lacksName := func(t touch) bool { return isBeyond(t.index) }
-	var last uint64
+	hasPosition := map[uint64]bool{0: true}
 	for len(in.Rest()) > 0 {
 		r, err := decodeReceipt(in.Bytes())
 		if err != nil {
 			return nil, err
 		}
-		isInOrder := last < r.position && r.position < l.next
-		isRepeated := r.Kind != OtherWork && hasKey[r.Key]
-		if !isInOrder || isRepeated || r.Kind > Outside || slices.ContainsFunc(r.touches, lacksName) {
+		isRepeated := hasPosition[r.position] || (r.Kind != OtherWork && hasKey[r.Key])
+		isTooLarge := len(r.Key) > maxKeyBytes || len(r.Result.Outcome) > MaxOutcome || r.Rounds.Done > maxRounds || len(c.entries) == maxEntries
+		if r.position >= l.next || isRepeated || isTooLarge || r.Kind > Outside || slices.ContainsFunc(r.touches, lacksName) {
 			return nil, wire.ErrCorrupt
 		}
-		last, hasKey[r.Key] = r.position, true
+		hasPosition[r.position], hasKey[r.Key] = true, true
 		r.Order, r.storedBytes = 0, 0 // it refers to the tasks of the original
 		c.entries = append(c.entries, r)
 	}
+	slices.SortFunc(c.entries, func(a, b *Receipt) int { return cmp.Compare(a.position, b.position) })
 	return c, in.Done()
 }
 

@@ -1,0 +1,41 @@
+package tasks
+
+import (
+	"context"
+	"slices"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+// receiptsItem is the key of the receipts in Contents.Items, as in package namespace. The farm has them beside the items.
+const receiptsItem = "h/receipts"
+
+// withReceipts adds the receipts that begin in the answer with the items.
+func (n *Namespace) withReceipts(ctx context.Context, c *Contents, page *api.Namespace) (_ *Contents, err error) {
+	receipts := page.GetReceipts()
+	for len(page.GetNextReceiptsPage()) > 0 {
+		if page, err = n.getNamespace(ctx, &api.GetNamespace{Name: n.name, ReceiptsPage: page.NextReceiptsPage}); err != nil {
+			return nil, err
+		}
+		receipts = append(receipts, page.GetReceipts()...)
+	}
+	if len(receipts) > 0 {
+		c.Items[receiptsItem] = receipts
+	}
+	return c, nil
+}
+
+// splitReceipts returns chunks that are short enough for the log. The manifest is nil without receipts.
+func splitReceipts(receipts []byte) (_ *api.Manifest, chunks []chunk.Chunk) {
+	if len(receipts) == 0 {
+		return nil, nil
+	}
+	m := &chunk.Manifest{Size: uint64(len(receipts))}
+	for piece := range slices.Chunk(receipts, chunk.MinBytes-1) {
+		c := chunk.New(piece)
+		m.Chunks, chunks = append(m.Chunks, c.Hash), append(chunks, c)
+	}
+	return transfer.EncodeManifest(m), chunks
+}
