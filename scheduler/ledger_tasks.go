@@ -37,7 +37,7 @@ func (b *ledgers) answerTask(c *Submit, holder *TaskRecord, by *Token, at moment
 		return r, holder, false
 	}
 	if c.Step == "" { // the command of a step has done that for all its parts
-		b.Of(c.Namespace).Skip(receipt)
+		b.skipTask(c.Namespace, receipt)
 	}
 	switch {
 	case request != "":
@@ -48,6 +48,17 @@ func (b *ledgers) answerTask(c *Submit, holder *TaskRecord, by *Token, at moment
 		b.retention.forgetFinished(holder, at)
 	}
 	return r, b.revive(c, receipt, by, at), false
+}
+
+// skipTask follows the skip of a single task, also in the namespaces that its messages have changed.
+func (b *ledgers) skipTask(home string, r *ledger.Receipt) {
+	b.Of(home).Skip(r)
+	author := ledger.Author(r.Key, home)
+	for _, name := range b.Reach(author) {
+		if outside := b.find(name, author); outside != nil {
+			b.Of(name).Skip(outside)
+		}
+	}
 }
 
 // submissionKey returns the key of the receipt that can answer a submission, or "".
