@@ -420,7 +420,7 @@ func (p *replay) follow(token *Token, at moment) {
 			r.HasRun = r.Kind != ledger.Loop
 			l.Put(r)
 		}
-		l.Skip(r)
+		l.Skip(r, p.counters.Order)
 		return true
 	})
 	x := p.steps.find(p.c.ID)

@@ -52,11 +52,11 @@ func (b *ledgers) answerTask(c *Submit, holder *TaskRecord, by *Token, at moment
 
 // skipTask follows the skip of a single task, also in the namespaces that its messages have changed.
 func (b *ledgers) skipTask(home string, r *ledger.Receipt) {
-	b.Of(home).Skip(r)
+	b.Of(home).Skip(r, b.counters.Order)
 	author := ledger.Author(r.Key, home)
 	for _, name := range b.Reach(author) {
 		if outside := b.find(name, author); outside != nil {
-			b.Of(name).Skip(outside)
+			b.Of(name).Skip(outside, b.counters.Order)
 		}
 	}
 }

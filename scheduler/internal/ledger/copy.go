@@ -81,7 +81,7 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	if isTooLarge || len(l.indexOf) != len(l.names) || slices.ContainsFunc(l.names, usesUnknownName) || max(l.next, l.versionBase, version) > greatest {
 		return nil, wire.ErrCorrupt
 	}
-	l.versionBase += version
+	l.versionBase, l.skippedAt = l.versionBase+version, 0
 	l.lasting, l.passing, l.recent, l.hasRetired, l.displaced = amount{}, amount{}, nil, false, 0
 	c, hasKey := &Copy{ledger: l}, map[string]bool{}
 	lacksName := func(t touch) bool { return isBeyond(t.index) }

@@ -35,6 +35,8 @@ type Ledger struct {
 	versionBase uint64
 	landmarks
 	cursor uint64 // position of the receipt whose command has last run or been skipped
+	// skippedAt is the newest Receipt.Order at the last skip. Work up to it was submitted before that part of the replay.
+	skippedAt uint64
 
 	names       []name
 	indexOf     map[string]int
@@ -256,7 +258,7 @@ func (l *Ledger) touch() {
 
 // numbers returns fields in the order of the record.
 func (l *Ledger) numbers() []*uint64 {
-	return []*uint64{&l.number, &l.next, &l.versionBase, &l.cursor, &l.oldestPassing, &l.displaced,
+	return []*uint64{&l.number, &l.next, &l.versionBase, &l.cursor, &l.skippedAt, &l.oldestPassing, &l.displaced,
 		&l.lasting.count, &l.lasting.bytes, &l.passing.count, &l.passing.bytes}
 }
 

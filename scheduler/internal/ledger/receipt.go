@@ -43,6 +43,8 @@ type Receipt struct {
 	isUnordered bool // its place among the entries is chance, so it writes no name
 	isFirstCall bool // it calls the method that has created the variables
 
+	// isOverdue means that an earlier start has submitted the command, which runs only now, during a replay. It is not stored.
+	isOverdue   bool
 	storedBytes uint64 // of its record; 0 if it has none
 }
 

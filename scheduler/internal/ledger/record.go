@@ -75,7 +75,8 @@ func (l *Ledger) choosesToLast(r *Receipt, w *Work) bool {
 // includes it. The caller must Put it.
 func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	l.place(r, version)
-	r.isEarly, r.isUnordered = l.cursor < l.lastStep, w.IsUnordered
+	r.isOverdue = r.Order <= l.skippedAt
+	r.isEarly, r.isUnordered = l.cursor < l.lastStep && !r.isOverdue, w.IsUnordered
 	r.isFirstCall = w.Method != "" && r.Kind != Loop && (l.firstMethod == "" || l.firstMethod == w.Method)
 	r.lasts = l.choosesToLast(r, w)
 	if l.firstMethod == "" {
@@ -102,7 +103,10 @@ func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	if w.Method != "" {
 		l.useAll(r)
 	}
-	l.newest, l.others, l.cursor = r.position, 0, r.position
+	l.newest, l.others = r.position, 0
+	if !r.isOverdue {
+		l.cursor = r.position
+	}
 	if r.Kind == Loop {
 		l.lastLoop = r.position
 	}
@@ -113,7 +117,7 @@ func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 func (l *Ledger) recordWriters(r *Receipt) {
 	r.writers = make([]uint64, len(l.names))
 	for i := range l.names {
-		if n := &l.names[i]; n.replayed >= n.writer || r.touchOf(i) != nil {
+		if n := &l.names[i]; n.replayed >= n.writer || r.isOverdue || r.touchOf(i) != nil {
 			r.writers[i] = n.writer
 		}
 	}
@@ -182,7 +186,10 @@ func (l *Ledger) define(r *Receipt, index int) {
 		n.superseded = keepNewest(n.superseded, maxSpans)
 	}
 	t.defines = true
-	n.definer, n.replayed, n.early, n.accepted = r.position, n.writer, 0, 0
+	n.definer, n.early, n.accepted = r.position, 0, 0
+	if !r.isOverdue {
+		n.replayed = n.writer
+	}
 }
 
 // Apply records changes of a receipt's command. It reports whether the caller must Put the receipt.
@@ -217,7 +224,10 @@ func (l *Ledger) write(r *Receipt, index int, c Change) {
 	}
 	t, n := l.touchName(r, index), &l.names[index]
 	t.changes = true
-	n.writer, n.replayed = r.position, r.position
+	n.writer = r.position
+	if !r.isOverdue {
+		n.replayed = r.position
+	}
 	if !t.defines {
 		n.lastUse = r.position
 	}

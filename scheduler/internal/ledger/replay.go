@@ -82,8 +82,8 @@ func (l *Ledger) Check(r *Receipt) *Finding {
 }
 
 // Skip records that a script has asked for the command of a receipt again. If a name does not fit, that
-// stays visible to the next step.
-func (l *Ledger) Skip(r *Receipt) {
+// stays visible to the next step. order is the newest Receipt.Order that the farm has given out.
+func (l *Ledger) Skip(r *Receipt, order uint64) {
 	for _, t := range r.touches {
 		n := &l.names[t.index]
 		after := t.before.writer
@@ -105,7 +105,7 @@ func (l *Ledger) Skip(r *Receipt) {
 	if passesStep := r.before.lastStep > l.cursor; passesStep && r.changesNames() {
 		l.markEarly(r)
 	}
-	l.cursor = r.position
+	l.cursor, l.skippedAt = r.position, order
 	l.touch()
 }
 
