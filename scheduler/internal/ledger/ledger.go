@@ -87,9 +87,9 @@ type name struct {
 	early    uint64 // this later receipt has come before its turn in the present replay
 	accepted uint64 // the user has accepted its value for the receipts up to this one
 
-	lastUse    uint64 // of its present definition
+	lastUse    uint64   // of its present definition
 	uses       []uint64 // indexes of the names in that definition, such as the variables of a function
-	superseded []span // the earlier definitions that commands have used
+	superseded []span   // the earlier definitions that commands have used
 }
 
 // nameState has the fields that a restore takes back.

@@ -193,7 +193,7 @@ func (a *attempt) assign(name string, value uint64) {
 }
 
 func (a *attempt) send(to string, delay time.Duration, s statement) {
-	id := fmt.Sprint(a.task.ID, "/", len(a.report.Submits)+1)
+	id := fmt.Sprint(cmp.Or(a.SubtaskBase(a.task), a.task.ID), "/", len(a.report.Submits)+1)
 	a.report.Submits = append(a.report.Submits, &scheduler.Submit{ID: id, Namespace: to, Kind: scheduler.Run, Body: a.body(cell{s}), Delay: int64(delay)})
 }
 

@@ -53,14 +53,19 @@ type history struct {
 	shown  []string // the lines of the script that the log has last shown
 	events []string // since the namespaces were last empty
 
-	isRightWork bool // the farm must not refuse the next start
-	hasResumed  bool // the user has accepted values that an empty farm would not have
+	isRightWork        bool // the farm must not refuse the next start
+	hasResumed         bool // the user has accepted values that an empty farm would not have
+	hasOtherWork       bool // somebody has edited the script, or steered its namespaces
+	hasEnded           bool // the last start has reached the end of the script
+	mayReadLaterValues bool // see stopsBeforeNewestWork
 }
 
 // fault ends a history.
 type fault string
 
-func (h *history) note(format string, args ...any) { h.log = append(h.log, fmt.Sprintf(format, args...)) }
+func (h *history) note(format string, args ...any) {
+	h.log = append(h.log, fmt.Sprintf(format, args...))
+}
 
 func (h *history) fail(kind, format string, args ...any) {
 	h.note(format, args...)
@@ -96,14 +101,14 @@ func (h *history) play() (kind string) {
 	return ""
 }
 
-// start runs the script from its top, and returns the values of its named commands. It resumes the command at an index, unless that is -1.
-func (f *farm) start(resumed int) (values []string, end int, err error) {
+// start runs the script from its top, and returns the values of its named commands, and the index at which it has ended.
+func (f *farm) start() (values []string, end int, err error) {
 	for i, c := range f.script.commands {
-		value, err := f.exec(c, i == resumed)
+		value, err := f.exec(c, false)
 		if err != nil {
 			return nil, i, err
 		}
-		if c.id != "" {
+		if c.id != "" && !c.onlyLooks() {
 			values = append(values, value)
 		}
 	}
@@ -114,14 +119,14 @@ func (f *farm) start(resumed int) (values []string, end int, err error) {
 func inEmptyFarm(s script) (*farm, []string) {
 	f := newFarm()
 	f.script = s
-	values, _, err := f.start(-1)
+	values, _, err := f.start()
 	if err != nil {
 		return nil, nil
 	}
 	return f, values
 }
 
-func (h *history) start(resumed int) (values []string, end int, err error) {
+func (h *history) start() (values []string, end int, err error) {
 	var lines []string
 	for _, c := range h.farm.script.commands {
 		lines = append(lines, h.farm.script.line(c))
@@ -129,14 +134,33 @@ func (h *history) start(resumed int) (values []string, end int, err error) {
 	if !slices.Equal(lines, h.shown) {
 		h.note("\t%s", strings.Join(lines, "\n\t"))
 	}
-	h.shown = lines
-	values, end, err = h.farm.start(resumed)
+	h.shown, h.mayReadLaterValues = lines, h.mayReadLaterValues || h.stopsBeforeNewestWork()
+	values, end, err = h.farm.start()
 	h.note("the start ends after %d commands: %v", end, err)
+	h.hasEnded = err == nil
 	return values, end, err
 }
 
+// stopsBeforeNewestWork reports the one exception. The commands that the script repeats in a namespace end before
+// the newest work there, and no repeated step or loop follows which the farm could refuse. The script then
+// reads later values, itself or by a command with a new ID.
+func (h *history) stopsBeforeNewestWork() bool {
+	s := h.farm.script
+	last := s.commands[len(s.commands)-1]
+	return slices.ContainsFunc(s.allNamespaces(), func(namespace string) bool {
+		ids := h.changers[namespace]
+		isRepeated := func(c command) bool { return slices.Contains(ids, c.id) }
+		if !slices.ContainsFunc(s.commands, isRepeated) {
+			return false
+		}
+		isNewest := func(c command) bool { return c.id == ids[len(ids)-1] }
+		endsWithNewID := h.Ledgers().RanAt(s.namespaces(inFirst)[0], last.id) == 0 || h.Ledgers().RanAt(namespace, last.id) == 0 && namespace != s.namespaces(inCollector)[0]
+		return !slices.ContainsFunc(s.commands, isNewest) || (endsWithNewID && (h.hasOtherWork || !s.isNamed()))
+	})
+}
+
 func (h *history) startAndCheck() {
-	values, end, err := h.start(-1)
+	values, end, err := h.start()
 	r, isRefused := errors.AsType[*refusal](err)
 	switch {
 	case errors.Is(err, errInterrupted):
@@ -158,73 +182,87 @@ func (h *history) startAndCheck() {
 
 // compare compares a start that has succeeded with the oracle.
 func (h *history) compare(values []string, kind string) {
-	oracle, want := inEmptyFarm(h.farm.script)
-	if h.stopsBeforeNewestReceipt() {
-		h.counts["starts that stopped before the newest receipt"]++
-		h.isRightWork, h.hasResumed = false, true
-		return
+	switch difference := h.differenceFromOracle(values); {
+	case difference == "" && h.isRightWork:
+		h.counts["starts that were right, and must never be refused"]++
+	case difference == "":
+		h.counts["other starts that were right"]++
+	case h.mayReadLaterValues && !h.isRightWork:
+		h.counts["starts that stopped before the newest work, and read later values"]++
+	default:
+		h.fail(kind, "%s", difference)
 	}
+}
+
+func (h *history) differenceFromOracle(values []string) string {
+	oracle, want := inEmptyFarm(h.farm.script)
 	for _, namespace := range h.farm.script.allNamespaces() {
 		got := h.variables(namespace)
 		for name, value := range oracle.variables(namespace) {
 			if got[name] != value {
-				h.fail(kind, "%s in %s is %q, want %s", name, namespace, got[name], value)
+				return fmt.Sprintf("%s in %s is %q, want %s", name, namespace, got[name], value)
 			}
 		}
 	}
 	if !slices.Equal(values, want) {
-		h.fail(kind+" of a command", "the commands print %q, want %q", values, want)
+		return fmt.Sprintf("the commands print %q, want %q", values, want)
 	}
-	h.counts["starts that were right"]++
-	if h.isRightWork {
-		h.counts["starts that were right, and must never be refused"]++
-	}
+	return ""
 }
 
-// stopsBeforeNewestReceipt reports the one exception: the script lacks the last named command that has run in one of its namespaces.
-func (h *history) stopsBeforeNewestReceipt() bool {
-	return slices.ContainsFunc(h.farm.script.allNamespaces(), func(namespace string) bool {
-		ids := h.changers[namespace]
-		return len(ids) > 0 && !slices.ContainsFunc(h.farm.script.commands, func(c command) bool { return c.id == ids[len(ids)-1] })
-	})
-}
-
-// followAdvice takes one of the two ways on after the refusal of the command at an index.
+// followAdvice takes one of the ways on after the refusal of the command at an index.
 func (h *history) followAdvice(r *refusal, index int) {
-	if r.Anew != nil && h.oneIn(3) {
-		h.note("resume")
-		h.events, h.hasResumed = append(h.events, "resume"), true
-		if _, end, err := h.start(index); end <= index && errors.As(err, &r) && (end == index || r.Anew != nil) {
-			h.fail("the resumption is refused", "")
-		}
-		h.counts["refusals with a resumption"]++
-		return
-	}
-	if r.Anew == nil { // a conflict of the usual kind, such as an ID with other code
+	switch {
+	case r.Anew == nil: // a conflict of the usual kind, such as an ID with other code
 		h.counts["refusals of an ID with other work"]++
 		h.renameAll()
-		return
+	case h.oneIn(3):
+		h.counts["refusals with a resumption"]++
+		h.resume(h.farm.script.commands[index])
+	default:
+		h.counts["refusals with a new beginning"]++
+		h.beginAnew(r.Anew, index)
 	}
-	h.note("begin anew: %+v", *r.Anew)
-	for _, id := range r.Anew.Stop {
+}
+
+// resume goes on with the present values. The command must then pass without the flag too.
+func (h *history) resume(c command) {
+	h.events, h.hasResumed = append(h.events, "resume"), true
+	for _, resumes := range []bool{true, false} {
+		_, err := h.exec(c, resumes)
+		h.note("%s, resume %t: %v", c.id, resumes, err)
+		if r, isRefused := errors.AsType[*refusal](err); isRefused && r.Anew != nil {
+			h.fail("the resumption is refused", "")
+		}
+	}
+}
+
+func (h *history) beginAnew(a *scheduler.Anew, index int) {
+	h.note("begin anew: %+v", *a)
+	for _, id := range a.Stop {
 		h.must(&scheduler.ChangeStep{ID: id, Change: scheduler.StopStep})
 	}
 	h.wait(0)
-	h.remove(r.Anew.Remove...)
-	if r.Anew.KeepsID {
+	h.remove(a.Remove...)
+	if a.KeepsID {
 		h.farm.script.commands[index].id = h.newID()
 	}
 	h.events = append(h.events, "anew")
-	values, _, err := h.start(-1)
+	values, end, err := h.start()
+	r, isRefused := errors.AsType[*refusal](err)
 	switch {
+	case isRefused && r.Anew != nil && h.awaitsPayment():
+		h.counts["new beginnings that met the waiting timer of another command"]++
+		h.resume(h.farm.script.commands[end])
 	case h.hasResumed:
 	case err != nil:
 		h.fail("the new beginning fails", "")
 	default:
 		h.compare(values, "wrong result of the new beginning")
-		h.counts["refusals with a new beginning"]++
 	}
 }
+
+func (h *history) awaitsPayment() bool { return len(h.Timers(bank)) > 0 }
 
 func (h *history) renameAll() {
 	h.note("all IDs are new")
@@ -237,6 +275,7 @@ func (h *history) renameAll() {
 		}
 	}
 	h.events, h.isRightWork, h.hasResumed = append(h.events, "new IDs"), true, false
+	h.hasOtherWork, h.mayReadLaterValues, h.hasEnded = false, false, false
 }
 
 // happen lets something happen between two starts.
@@ -323,6 +362,7 @@ func (h *history) edit() {
 	}
 	if oracle, _ := inEmptyFarm(s); oracle != nil {
 		h.farm.script, h.isRightWork, h.events = s, false, append(h.events, kind)
+		h.hasOtherWork = true
 	}
 }
 
@@ -337,6 +377,7 @@ func (h *history) meddle() {
 	}
 	switch kind {
 	case "steered":
+		h.hasOtherWork = true
 		change := statement{action: pick(h.author, define, update), name: pick(h.author, "x", "y", "rate"), operand: "0", k: h.number()}
 		h.runByHand(command{place: pick(h.author, inGroup, inFirst), cell: cell{change}, isSet: change.action == define && h.oneIn(2)})
 	case "removed one":
@@ -346,7 +387,7 @@ func (h *history) meddle() {
 		h.note("remove all")
 		h.remove(s.allNamespaces()...)
 		if !h.hasMessages {
-			h.isRightWork, h.hasResumed = true, false
+			h.isRightWork, h.hasResumed, h.mayReadLaterValues = s.prefix == "c", false, false // the originals of forks keep their IDs
 		}
 	case "undone":
 		h.undo(s.commands[len(s.commands)-1].id)
@@ -362,12 +403,9 @@ func (h *history) meddle() {
 			h.changers["f"+from] = slices.Clone(h.changers[from])
 		}
 		s.prefix = "f" + s.prefix
-		h.isRightWork = wasRight && h.hasEnded()
+		h.isRightWork = wasRight && h.hasEnded
 	}
 }
-
-// hasEnded reports whether the last start has reached the end of the script.
-func (h *history) hasEnded() bool { return false }
 
 func (h *history) undo(id string) {
 	r := h.do(&scheduler.ChangeStep{ID: id, Change: scheduler.UndoStep})
