@@ -406,12 +406,13 @@ type stepTrace struct {
 	escaped bool // see markEscape
 	// revivesOnly means that the present resumption concerns only the messages that have missed their parts.
 	revivesOnly bool
+	isRestored  bool // the record was made from receipts, so the trails of its namespaces lack it
 }
 
 func (f *stepTrace) append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.hasSent), f.escaped), f.revivesOnly)
+	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.hasSent), f.escaped), f.revivesOnly), f.isRestored)
 }
 
 func readStepTrace(r *wire.Reader) stepTrace {
-	return stepTrace{hasSent: r.Bool(), escaped: r.Bool(), revivesOnly: r.Bool()}
+	return stepTrace{hasSent: r.Bool(), escaped: r.Bool(), revivesOnly: r.Bool(), isRestored: r.Bool()}
 }

@@ -142,7 +142,9 @@ func (p *replay) anew() *Anew {
 			a.Stop = append(a.Stop, loop.id)
 		}
 	}
-	outlastsRemoval := func(t *TaskRecord) bool { return t.ledgerFacts().author == p.author() && !slices.Contains(a.Remove, t.Namespace) }
+	outlastsRemoval := func(t *TaskRecord) bool {
+		return t.ledgerFacts().author == p.author() && !slices.Contains(a.Remove, t.Namespace)
+	}
 	a.KeepsID = a.KeepsID || (p.live.byAuthor[p.author()] > 0 && len(p.live.where(outlastsRemoval)) > 0)
 	return a
 }

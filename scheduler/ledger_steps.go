@@ -367,7 +367,7 @@ func (p *replay) acceptLosses(at moment) {
 func (p *replay) restoreRecord(by string, at moment) Result {
 	c, r := p.c, p.first()
 	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
-	x.by, x.began, x.rounds = by, r.At, c.Rounds
+	x.by, x.began, x.rounds, x.trace.isRestored = by, r.At, c.Rounds, true
 	if x.alone = !strings.HasSuffix(p.key, groupMark); x.alone {
 		x.aloneAt = uint64(max(slices.IndexFunc(p.receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
 	}

@@ -150,6 +150,9 @@ func (s *State) undoAllowed(x *stepRecord, position int, hasAside bool) Result {
 	if n == nil {
 		return Result{Code: OK}
 	}
+	if x.trace.isRestored && flags&memberReceipt != 0 && n.Exists() {
+		return refuse(Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
+	}
 	isOtherWork := func(t *TaskRecord) bool { return s.steps.of(t) != x }
 	hasLatecomers := hasAside || slices.ContainsFunc(s.latecomers.byLine[n.Name], isOtherWork)
 	if hasLatecomers || slices.ContainsFunc(n.tasks, isOtherWork) {
