@@ -209,6 +209,8 @@ func (p *replay) prepare(by string, at moment) Result {
 		p.forgetLostParts(at)
 	case hasLoss && p.x != nil && (p.c.Resume || !p.x.undone):
 		p.acceptLosses(at)
+	case hasLoss && p.x == nil && p.c.Resume:
+		p.replaceLostReceipts()
 	}
 	if p.x == nil && p.found > 0 {
 		return p.restoreRecord(by, at)
@@ -360,6 +362,28 @@ func (p *replay) acceptLosses(at moment) {
 	if x.undone {
 		x.undone, x.tookBack = false, false
 		x.round, x.created, x.stopping = x.done, uint64(len(x.group)), x.isLoop()
+	}
+}
+
+// replaceLostReceipts is acceptLosses for a command without a record. Its new receipts have no result.
+func (p *replay) replaceLostReceipts() {
+	pattern := ledger.Receipt{Key: p.key, Kind: ledger.Step, Order: p.counters.Order + 1, HasRun: true, Sent: true}
+	if p.isLoop() {
+		pattern.Kind, pattern.Rounds.Done, pattern.Request = ledger.Loop, p.c.Rounds, requestOf(p.c.ID, p.c.Task.Body, p.c.Task.Options)
+	}
+	if r := p.first(); r != nil {
+		pattern.Request, pattern.Rounds, pattern.HasRun = r.Request, r.Rounds, r.HasRun || !p.isLoop()
+	}
+	for position, name := range p.c.Group {
+		n := p.namespaces.getOrEmpty(name)
+		if p.receipts[position] != nil || !n.Exists() {
+			continue
+		}
+		r := pattern
+		r.Rounds.Place, r.Rounds.Members = uint64(position), uint64(len(p.c.Group))
+		p.receipts[position] = p.begin(n, &r, ledger.Work{Lasts: true}, n.Version)
+		p.Of(name).Put(&r)
+		p.found++
 	}
 }
 

@@ -55,11 +55,13 @@ type Request struct {
 }
 
 // Equal reports whether two requests ask for the same work. Clients build a program for the workers that
-// are present, so one common executable suffices, and the call of a deployed method has none.
+// are present, so one common executable suffices, and the call of a deployed method has none. An empty
+// digest means that the work is unknown.
 func (q Request) Equal(o Request) bool {
 	isCommon := func(program uint64) bool { return slices.Contains(o.Programs, program) }
 	lacksProgram := len(q.Programs) == 0 || len(o.Programs) == 0
-	return q.Digest == o.Digest && (lacksProgram || slices.ContainsFunc(q.Programs, isCommon))
+	isSameSource := q.Digest == o.Digest || q.Digest == Request{}.Digest
+	return isSameSource && (lacksProgram || slices.ContainsFunc(q.Programs, isCommon))
 }
 
 // Result is the part of a task's result that its receipt keeps.
