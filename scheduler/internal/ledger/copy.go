@@ -110,6 +110,7 @@ func (s *Store) Import(namespace string, c *Copy) {
 	isRestored := c.ledger.namespace == namespace
 	if !isRestored {
 		c.ledger.senders = nil
+		c.forgetOutsideWriters()
 	}
 	s.add(c.ledger, namespace)
 	for _, r := range c.entries {
@@ -117,5 +118,27 @@ func (s *Store) Import(namespace string, c *Copy) {
 		if isRestored && r.Kind == Outside {
 			s.Extend(r.Key, namespace)
 		}
+	}
+}
+
+// forgetOutsideWriters lets no replay wait for the commands that have reached the original from outside.
+func (c *Copy) forgetOutsideWriters() {
+	isOutside := map[uint64]bool{}
+	forget := func(writer *uint64) {
+		if isOutside[*writer] {
+			*writer = 0
+		}
+	}
+	for _, r := range c.entries {
+		isOutside[r.position] = r.Kind == Outside
+		for i := range r.writers {
+			forget(&r.writers[i])
+		}
+		for i := range r.touches {
+			forget(&r.touches[i].before.writer)
+		}
+	}
+	for i := range c.ledger.names {
+		forget(&c.ledger.names[i].writer)
 	}
 }
