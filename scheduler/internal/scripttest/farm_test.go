@@ -217,8 +217,11 @@ func (a *attempt) execute(s statement) {
 	case collect:
 		a.send(a.script.namespaces(inCollector)[0], 0, statement{action: add, k: a.evaluate(s.operand)})
 	case pay:
-		round, _, _ := a.RoundOf(a.task)
-		a.send(bank, time.Hour, statement{action: credit, name: fmt.Sprint(commandOf(a.task.ID), "_", a.task.Namespace, "_", max(round, 1))})
+		round, _, members := a.RoundOf(a.task)
+		if members == nil { // the ID of a single task stays taken only as long as the task is kept
+			round = uint64(a.Now() / int64(7*day))
+		}
+		a.send(bank, time.Hour, statement{action: credit, name: fmt.Sprint(commandOf(a.task.ID), "_", a.task.Namespace, "_", round)})
 	case credit:
 		before, _ := a.Item(bank, "v/"+s.name)
 		a.changes["v/"+s.name] = string(before) + "paid"
@@ -372,7 +375,7 @@ func (f *farm) submitAll(c command, step string, names, ids []string) (values st
 		if t.State != scheduler.Succeeded {
 			return "", errFailed
 		}
-		values += " " + wire.NewReader(t.Outcome[1:]).String()
+		values += fmt.Sprintf(" %q", t.Outcome)
 	}
 	return values, nil
 }

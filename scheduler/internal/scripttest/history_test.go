@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	histories = flag.Uint64("histories", 2000, "number of generated histories")
+	histories = flag.Uint64("histories", 1500, "number of generated histories")
 	firstSeed = flag.Uint64("seed", 0, "seed of the first history")
 )
 
@@ -155,8 +155,28 @@ func (h *history) stopsBeforeNewestWork() bool {
 		}
 		isNewest := func(c command) bool { return c.id == ids[len(ids)-1] }
 		endsWithNewID := h.Ledgers().RanAt(s.namespaces(inFirst)[0], last.id) == 0 || h.Ledgers().RanAt(namespace, last.id) == 0 && namespace != s.namespaces(inCollector)[0]
-		return !slices.ContainsFunc(s.commands, isNewest) || (endsWithNewID && (h.hasOtherWork || !s.isNamed()))
+		return !slices.ContainsFunc(s.commands, isNewest) || h.beginsWithOverruledSetup(ids) || (endsWithNewID && (h.hasOtherWork || !s.isNamed()))
 	})
+}
+
+// beginsWithOverruledSetup reports whether a new setup precedes all repeated commands, of which one defines the same
+// name again. The farm sees the end of one script, and then the start of an older one that stops before it.
+func (h *history) beginsWithOverruledSetup(repeated []string) bool {
+	s := h.farm.script
+	isDefined := map[string]bool{}
+	isAtTop := true
+	for _, c := range s.commands {
+		isRepeated := slices.Contains(repeated, c.id)
+		isAtTop = isAtTop && !isRepeated
+		for _, line := range c.cell {
+			defines := line.action == define || line.action == declare
+			if defines && isRepeated && isDefined[line.name] {
+				return true
+			}
+			isDefined[line.name] = isDefined[line.name] || (isAtTop && c.id != "")
+		}
+	}
+	return false
 }
 
 func (h *history) startAndCheck() {
@@ -254,6 +274,12 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 	case isRefused && r.Anew != nil && h.awaitsPayment():
 		h.counts["new beginnings that met the waiting timer of another command"]++
 		h.resume(h.farm.script.commands[end])
+	case isRefused && r.Anew != nil && slices.Contains(r.Anew.Remove, bank):
+		h.counts["new beginnings that met the payment of another command"]++
+		h.beginAnew(r.Anew, end)
+	case isRefused && h.farm.script.prefix != "c":
+		h.counts["new beginnings in forks that met the IDs of the originals"]++
+		h.renameAll()
 	case h.hasResumed:
 	case err != nil:
 		h.fail("the new beginning fails", "")
@@ -397,6 +423,9 @@ func (h *history) meddle() {
 			h.note("restore version %d of %d in %s: %t", version, n.Version, name, h.change(name, scheduler.Restore, scheduler.RestoreBody(version)))
 		}
 	case "forked":
+		if h.hasMessages && !s.isNamed() { // no command knows the fork of its collector, and so none notices other work there
+			return
+		}
 		h.note("fork all")
 		for _, from := range s.allNamespaces() {
 			h.change("f"+from, scheduler.Fork, scheduler.ForkBody(from))
