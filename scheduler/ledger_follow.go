@@ -345,12 +345,15 @@ func (b *ledgers) export(namespace string) []byte {
 	if l == nil {
 		return nil
 	}
-	return l.Export(b.namespaces.getOrEmpty(namespace).Version, func(r *ledger.Receipt) {
-		if x := b.steps.open[strings.TrimSuffix(r.Key, groupMark)]; r.Kind == ledger.Loop && x != nil && x.serial == r.Order {
-			r.Rounds = x.roundsAt(int(r.Rounds.Place))
-			r.Rounds.IsTorn = r.Rounds.IsTorn && !x.showsWholeRounds()
-		}
-	})
+	return l.Export(b.namespaces.getOrEmpty(namespace).Version, b.updateRounds)
+}
+
+// updateRounds gives the copy of a receipt the figures of its open loop.
+func (b *ledgers) updateRounds(r *ledger.Receipt) {
+	if x := b.steps.open[strings.TrimSuffix(r.Key, groupMark)]; r.Kind == ledger.Loop && x != nil && x.serial == r.Order {
+		r.Rounds = x.roundsAt(int(r.Rounds.Place))
+		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.showsWholeRounds()
+	}
 }
 
 func (b *ledgers) mustImport(namespace string, exported []byte) {
@@ -403,12 +406,13 @@ type stepTrace struct {
 	escaped bool // see markEscape
 	// revivesOnly means that the present resumption concerns only the messages that have missed their parts.
 	revivesOnly bool
+	isRestored  bool // the record was made from receipts, so the trails of its namespaces lack it
 }
 
 func (f *stepTrace) append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.hasSent), f.escaped), f.revivesOnly)
+	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.hasSent), f.escaped), f.revivesOnly), f.isRestored)
 }
 
 func readStepTrace(r *wire.Reader) stepTrace {
-	return stepTrace{hasSent: r.Bool(), escaped: r.Bool(), revivesOnly: r.Bool()}
+	return stepTrace{hasSent: r.Bool(), escaped: r.Bool(), revivesOnly: r.Bool(), isRestored: r.Bool()}
 }

@@ -209,6 +209,8 @@ func (p *replay) prepare(by string, at moment) Result {
 		p.forgetLostParts(at)
 	case hasLoss && p.x != nil && (p.c.Resume || !p.x.undone):
 		p.acceptLosses(at)
+	case hasLoss && p.x == nil && p.c.Resume:
+		p.replaceLostReceipts()
 	}
 	if p.x == nil && p.found > 0 {
 		return p.restoreRecord(by, at)
@@ -363,11 +365,33 @@ func (p *replay) acceptLosses(at moment) {
 	}
 }
 
+// replaceLostReceipts is acceptLosses for a command without a record. Its new receipts have no result.
+func (p *replay) replaceLostReceipts() {
+	pattern := ledger.Receipt{Key: p.key, Kind: ledger.Step, Order: p.counters.Order + 1, HasRun: true, Sent: true}
+	if p.isLoop() {
+		pattern.Kind, pattern.Rounds.Done, pattern.Request = ledger.Loop, p.c.Rounds, requestOf(p.c.ID, p.c.Task.Body, p.c.Task.Options)
+	}
+	if r := p.first(); r != nil {
+		pattern.Request, pattern.Rounds, pattern.HasRun = r.Request, r.Rounds, r.HasRun || !p.isLoop()
+	}
+	for position, name := range p.c.Group {
+		n := p.namespaces.getOrEmpty(name)
+		if p.receipts[position] != nil || !n.Exists() {
+			continue
+		}
+		r := pattern
+		r.Rounds.Place, r.Rounds.Members = uint64(position), uint64(len(p.c.Group))
+		p.receipts[position] = p.begin(n, &r, ledger.Work{Lasts: true}, n.Version)
+		p.Of(name).Put(&r)
+		p.found++
+	}
+}
+
 // restoreRecord creates the record of a step or loop from its receipts.
 func (p *replay) restoreRecord(by string, at moment) Result {
 	c, r := p.c, p.first()
 	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
-	x.by, x.began, x.rounds = by, r.At, c.Rounds
+	x.by, x.began, x.rounds, x.trace.isRestored = by, r.At, c.Rounds, true
 	if x.alone = !strings.HasSuffix(p.key, groupMark); x.alone {
 		x.aloneAt = uint64(max(slices.IndexFunc(p.receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
 	}
@@ -420,7 +444,7 @@ func (p *replay) follow(token *Token, at moment) {
 			r.HasRun = r.Kind != ledger.Loop
 			l.Put(r)
 		}
-		l.Skip(r)
+		l.Skip(r, p.counters.Order)
 		return true
 	})
 	x := p.steps.find(p.c.ID)
