@@ -25,6 +25,7 @@ import (
 //	ledger_tasks.go   a receipt answers the submission of a task
 //	ledger_steps.go   receipts answer or refuse the command of a step or loop
 //	ledger_refusal.go the words and the advice of that refusal
+//	ledger_advice.go  the advice for an edited command, and details of both
 //	ledger_adopt.go   the work from before the first receipt
 //
 // The messages, timers and writes of a command count as its work. Outside its group they leave receipts

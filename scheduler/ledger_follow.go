@@ -161,7 +161,11 @@ func (b *ledgers) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 
 // followSuccess completes the receipt of a task that has just succeeded, before the farm stores that task.
 func (b *ledgers) followSuccess(t *TaskRecord) {
-	if !b.isOn() || t.Parent != "" || t.Namespace == "" || t.isVoid() {
+	if !b.isOn() || t.Namespace == "" || t.isVoid() {
+		return
+	}
+	if t.Parent != "" {
+		b.followFilesOfMessage(t)
 		return
 	}
 	end := *b.endingOf(t)
@@ -198,6 +202,21 @@ func (b *ledgers) followSuccess(t *TaskRecord) {
 	t.facts.hasReceipt = true
 	if actsOutside(t.Needs()) {
 		b.markEscapeOf(t, key)
+	}
+}
+
+// followFilesOfMessage lets the files of a plain step's message count as those of its receiver's part.
+func (b *ledgers) followFilesOfMessage(t *TaskRecord) {
+	if t.OutputFiles() == nil {
+		return
+	}
+	x := b.steps.of(t)
+	if x == nil || x.isLoop() {
+		return
+	}
+	if r := b.find(t.Namespace, b.stepKey(x)); r != nil && !r.Result.HadFiles {
+		r.Result.HadFiles = true
+		b.Of(t.Namespace).Put(r)
 	}
 }
 

@@ -14,6 +14,7 @@ type Anew struct {
 	// KeepsID means that the refused command has had an effect that no removal of namespaces takes back. A
 	// loop must then be removed too, and a step needs a new ID.
 	KeepsID bool
+	Missing []string // members in which the part of a plain step must still run, if the user goes on instead
 }
 
 // replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means that
@@ -33,6 +34,7 @@ func (p *replay) replayAllowed(isStuck bool) Result {
 	}
 	r := refuse(Conflict, "%s", cause)
 	r.Anew = p.anew()
+	r.Anew.Missing = p.missingParts()
 	return r
 }
 

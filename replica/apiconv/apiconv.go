@@ -32,8 +32,7 @@ func Refusal(r scheduler.Result) *api.Error {
 	if r.Passing {
 		e.Reason = api.Reason_NO_ROOM
 	}
-	if a := r.Anew; a != nil {
-		e.Replay = &api.Replay{Cause: r.Detail, Stop: a.Stop, Remove: a.Remove, KeepsId: a.KeepsID}
+	if r.Anew != nil { // for clients of release 0.11
 		e.Message += "; to begin anew, remove the namespaces of the script; to go on with the present values, add --resume '{}' (Resume)"
 	}
 	return e

@@ -93,8 +93,7 @@ func (x *change) otherContent(s *scheduler.State) string {
 }
 
 func (x *change) refuseOtherContent(existing string) {
-	x.c.Fail(api.Code_CONFLICT, "%s%s: use a new key only for a new change, because the same change would then be made twice",
-		existing, wording.OtherChange)
+	x.n.refuseOtherWork(x.c, existing+wording.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
 }
 
 // findReceipt returns the log time at which the request of a named set has taken effect, or 0. It also

@@ -97,6 +97,7 @@ func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
 		history = historyView(s, q.Namespace)
 		if q.Receipt != "" {
 			history.RanAt = s.Ledgers().RanAt(q.Namespace, q.Receipt)
+			history.KeepsReceipts, _ = s.Ledgers().AreKept()
 		}
 	})
 	if len(history.GetVersions()) == 0 {

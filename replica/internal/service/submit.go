@@ -61,7 +61,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 			n.show(c, apiconv.ShowKeyHolder(r.Detail))
 		case r.Code == scheduler.Duplicate:
 			if other := n.otherWork(cmd); other != "" {
-				c.Fail(api.Code_CONFLICT, "%s", other)
+				n.refuseOtherWork(c, other)
 				return
 			}
 			n.show(c, apiconv.ShowTask(s.Id))
@@ -99,7 +99,7 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 		case r.Code == scheduler.Duplicate && r.Detail == "" && err == nil:
 			if other := n.otherWork(cmd); other != "" {
 				n.waiters.remove(w)
-				c.Fail(api.Code_CONFLICT, "%s", other)
+				n.refuseOtherWork(c, other)
 				return
 			}
 			forgetWork(c)

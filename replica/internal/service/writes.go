@@ -169,6 +169,10 @@ func (n *Service) refuse(c *route.Call, r scheduler.Result) {
 		c.FailWith(apiconv.JobStopped(r))
 		return
 	}
+	if r.Code == scheduler.Conflict {
+		n.refuseConflict(c, r)
+		return
+	}
 	if r.Code == scheduler.Denied {
 		n.store.FSM.View(func(s *scheduler.State) { r = security.ExplainTakenID(s, c.Limited, c.Call, r) })
 	}
