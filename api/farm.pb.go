@@ -2311,7 +2311,7 @@ type Error struct {
 	Code          Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=farm.v1.Code" json:"code,omitempty"`
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // for people
 	Reason        Reason                 `protobuf:"varint,3,opt,name=reason,proto3,enum=farm.v1.Reason" json:"reason,omitempty"`
-	Replay        *Replay                `protobuf:"bytes,22,opt,name=replay,proto3" json:"replay,omitempty"` // with CONFLICT: a step or loop does not fit its receipts; the same command with resume goes on
+	Replay        *Replay                `protobuf:"bytes,22,opt,name=replay,proto3" json:"replay,omitempty"` // with CONFLICT: a command with an ID does not fit its receipts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2382,7 +2382,10 @@ type Replay struct {
 	Remove []string               `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"` // namespaces
 	// The refused command has had an effect that no removal of namespaces takes back. A loop must then be removed too, and a
 	// step needs a new ID.
-	KeepsId       bool `protobuf:"varint,4,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
+	KeepsId       bool     `protobuf:"varint,4,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
+	CancelTimers  bool     `protobuf:"varint,26,opt,name=cancel_timers,json=cancelTimers,proto3" json:"cancel_timers,omitempty"` // the removal needs DropNamespace.cancel
+	Missing       []string `protobuf:"bytes,27,rep,name=missing,proto3" json:"missing,omitempty"`                                // members in which the part of a plain step must still run, if the user goes on
+	Edited        bool     `protobuf:"varint,28,opt,name=edited,proto3" json:"edited,omitempty"`                                 // the ID has a receipt of other work, so resume is no way on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2441,6 +2444,27 @@ func (x *Replay) GetRemove() []string {
 func (x *Replay) GetKeepsId() bool {
 	if x != nil {
 		return x.KeepsId
+	}
+	return false
+}
+
+func (x *Replay) GetCancelTimers() bool {
+	if x != nil {
+		return x.CancelTimers
+	}
+	return false
+}
+
+func (x *Replay) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *Replay) GetEdited() bool {
+	if x != nil {
+		return x.Edited
 	}
 	return false
 }
@@ -5967,7 +5991,7 @@ func (x *DropNamespace) GetCancel() bool {
 type GetHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Receipt       string                 `protobuf:"bytes,20,opt,name=receipt,proto3" json:"receipt,omitempty"` // ID of a task, step or loop, for History.ran_at
+	Receipt       string                 `protobuf:"bytes,20,opt,name=receipt,proto3" json:"receipt,omitempty"` // ID of a task, step or loop, or ID=VARIABLE for a set; see History.ran_at
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11224,8 +11248,9 @@ func (x *Namespace) GetEngine() string {
 type History struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
-	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`                // a task runs in the namespace, or waits for its turn
-	RanAt         int64                  `protobuf:"varint,2539,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"` // when the work of GetHistory.receipt has taken effect in the namespace; 0 if it has no receipt there
+	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`                                        // a task runs in the namespace, or waits for its turn
+	RanAt         int64                  `protobuf:"varint,2539,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`                         // when the work of GetHistory.receipt has taken effect in the namespace; 0 if it has no receipt there
+	KeepsReceipts bool                   `protobuf:"varint,2561,opt,name=keeps_receipts,json=keepsReceipts,proto3" json:"keeps_receipts,omitempty"` // false below feature level 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11279,6 +11304,13 @@ func (x *History) GetRanAt() int64 {
 		return x.RanAt
 	}
 	return 0
+}
+
+func (x *History) GetKeepsReceipts() bool {
+	if x != nil {
+		return x.KeepsReceipts
+	}
+	return false
 }
 
 type Version struct {
@@ -21366,12 +21398,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
 	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\x12'\n" +
-	"\x06replay\x18\x16 \x01(\v2\x0f.farm.v1.ReplayR\x06replay\"e\n" +
+	"\x06replay\x18\x16 \x01(\v2\x0f.farm.v1.ReplayR\x06replay\"\xbc\x01\n" +
 	"\x06Replay\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04stop\x18\x02 \x03(\tR\x04stop\x12\x16\n" +
 	"\x06remove\x18\x03 \x03(\tR\x06remove\x12\x19\n" +
-	"\bkeeps_id\x18\x04 \x01(\bR\akeepsId\"\xb4\b\n" +
+	"\bkeeps_id\x18\x04 \x01(\bR\akeepsId\x12#\n" +
+	"\rcancel_timers\x18\x1a \x01(\bR\fcancelTimers\x12\x18\n" +
+	"\amissing\x18\x1b \x03(\tR\amissing\x12\x16\n" +
+	"\x06edited\x18\x1c \x01(\bR\x06edited\"\xb4\b\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -22216,11 +22251,12 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\v2\x15.farm.v1.VariableInfoR\tvariables\x128\n" +
 	"\fdeclarations\x18\v \x03(\v2\x14.farm.v1.DeclarationR\fdeclarations\x12%\n" +
 	"\x06stored\x18\f \x03(\v2\r.farm.v1.ItemR\x06stored\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\"l\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\"\x94\x01\n" +
 	"\aHistory\x12,\n" +
 	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\x12\x13\n" +
 	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x16\n" +
-	"\x06ran_at\x18\xeb\x13 \x01(\x03R\x05ranAtJ\x06\b\xd8\x13\x10\xd9\x13\"\x9c\x01\n" +
+	"\x06ran_at\x18\xeb\x13 \x01(\x03R\x05ranAt\x12&\n" +
+	"\x0ekeeps_receipts\x18\x81\x14 \x01(\bR\rkeepsReceiptsJ\x06\b\xd8\x13\x10\xd9\x13\"\x9c\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04made\x18\x02 \x01(\x03R\x04made\x12\x12\n" +
