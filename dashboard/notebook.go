@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/internal/work/awaited"
+	"farm/internal/work/rerun"
 	"farm/tasks"
 )
 
@@ -111,7 +112,7 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 		return next, "", fmt.Errorf("%w: a cell needs code and a namespace", tasks.ErrInvalid)
 	}
 	v.removeOldTypos(ctx, t.Namespace)
-	cell, err := v.client.Submit(awaited.Context(ctx), t)
+	cell, err := v.client.Submit(rerun.WithoutReceipt(awaited.Context(ctx)), t)
 	if err != nil {
 		return next, "", err
 	}

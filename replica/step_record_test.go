@@ -100,8 +100,8 @@ func testLoop(x teller) {
 	x.must(err)
 	waited, err := x.WaitLoop(x.ctx, "reset", nil)
 	x.must(err)
-	if len(waited.Warnings) != 0 || len(waited.Steering) != 1 || !strings.Contains(waited.Steering[0], "a set has changed n in loop1") {
-		x.t.Errorf("WaitLoop has the warnings %q and the steering %q", waited.Warnings, waited.Steering)
+	if len(waited.Steering) != 1 || !strings.Contains(waited.Steering[0], "a set has changed n in loop1") {
+		x.t.Errorf("WaitLoop has the steering %q", waited.Steering)
 	}
 }
 

@@ -211,7 +211,7 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 		if msg.Linger > 0 && ctx.Err() != nil { // the task may exist
 			awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
 		}
-		return nil, nil, fmt.Errorf("submit %s: %w", t.ID, c.withLoops(ctx, t, err))
+		return nil, nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	return msg, r.GetTask(), nil
 }
@@ -273,7 +273,6 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	if err != nil && ctx.Err() != nil {
 		go awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
 	}
-	err = c.withLoops(ctx, &t, err)
 	if err == nil {
 		err = checkKeyOwner(msg, r.GetTask())
 	}

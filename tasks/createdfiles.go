@@ -55,11 +55,17 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	if err != nil {
 		return err
 	}
-	failure, keeps := newInfo(t).Err(), t.GetFiles() != nil
+	info := newInfo(t)
+	if info.FilesGone {
+		return info.goneError("its files")
+	}
+	failure, keeps := info.Err(), t.GetFiles() != nil
 	if failure != nil && !keeps {
 		return failure
 	}
-	if !keeps {
+	if !keeps && !info.RanAt.IsZero() { // the original has created no files
+		keeps = true
+	} else if !keeps {
 		in, err := c.TaskInput(ctx, id)
 		if err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"farm/internal/work/rerun"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
@@ -55,6 +56,11 @@ var (
 	// context.WithCancelCause, for example when the program gets SIGTERM.
 	ErrDetached = record.ErrDetached
 )
+
+// ReplayError is the refusal of a script that starts again, and that would not end as it does in an
+// empty farm: other work has changed its variables, or a command has other code under its old ID. It
+// matches ErrConflict. Its text names the cause and the ways on, and its fields have them too.
+type ReplayError = rerun.Error
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
 // ErrCancelled, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is the

@@ -44,7 +44,8 @@ func (s State) Final() bool { return s == Succeeded || s == Failed || s == Cance
 // (Call and Inputs), calls a handler (Handler and Input), runs a compiled program (Program), or runs a
 // command (Command). All other fields are optional.
 type Task struct {
-	// ID makes a submission repeatable: submitting the ID of an existing task returns that task.
+	// ID makes a submission repeatable: submitting the ID of an existing task returns that task. In a
+	// namespace without a deployment, a task that has succeeded keeps its ID for as long as its effect stays there.
 	// Empty: NewID.
 	ID string
 	// Namespace in which the task runs. Empty: a private namespace, which exists only for this
@@ -397,6 +398,13 @@ type Info struct {
 	// ID of each to the task that held the key. A farm records them from feature level 5.
 	DuplicateSubtasks map[string]string
 
+	// RanAt is zero unless the task has expired, and its ID has brought it back from the receipt in its namespace. It is
+	// then the time of the original success. A receipt keeps 4 KiB of value and output: beyond that, ResultGone is set,
+	// and Err returns ErrNotFound. FilesGone means that the task had created files, for which SaveFiles returns that error.
+	RanAt      time.Time `json:",omitzero"`
+	ResultGone bool      `json:",omitempty"`
+	FilesGone  bool      `json:",omitempty"`
+
 	encoded []byte // exact result of a call with encoded arguments
 	exact   []byte // exact value of a cell, if its JSON lacks something
 
@@ -413,9 +421,11 @@ type EarlierAttempt struct {
 	Usage  Usage
 }
 
-// Err returns the error of a failed or cancelled task, and nil for any other one.
+// Err returns the error of a failed or cancelled task, or of one with ResultGone, and nil for any other one.
 func (i *Info) Err() error {
 	switch {
+	case i.ResultGone:
+		return i.goneError("its value and output")
 	case i.State != Failed && i.State != Cancelled:
 		return nil
 	case i.Error != nil:
@@ -451,6 +461,8 @@ func newInfo(t *api.Task) *Info {
 	if t.GetLargeResult() != nil {
 		i.Missing = fmt.Sprintf("it is too large for a list: farm task show %s prints it", i.ID)
 	}
+	i.RanAt, i.ResultGone, i.FilesGone = unixTime(t.GetRanAt()), t.GetResultGone(), t.GetFilesGone()
+	i.StdoutCut = i.StdoutCut && !i.ResultGone // the farm sets it for clients that lack the other field
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
 	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
 	i.Source, i.Heard = t.GetSource(), t.GetHeard()

@@ -11,7 +11,6 @@ import (
 	"farm/api"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
-	"farm/internal/work/wording"
 )
 
 // Loop describes a step that the farm repeats, see StepOptions.Rounds.
@@ -30,9 +29,6 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled parts and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Warnings name the variables in its namespaces that other work has changed since the loop began. For rounds at feature level 10,
-	// they name only the variables that the loop has changed too, and for earlier ones the namespaces that were set, restored or removed.
-	Warnings []string
 	// Steerable means that the loop runs, and that other work in its namespaces waits for the end of a round. Steering
 	// has a sentence for each of the last 8 changes by such work, with the variables and the round.
 	Steerable bool
@@ -171,8 +167,8 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 	return x, nil
 }
 
-// DropLoop removes a loop with its waiting and failed tasks, and frees its ID. The namespaces stay
-// as they are. The error is ErrConflict while a task of the loop runs.
+// DropLoop removes a loop with its waiting and failed tasks. The namespaces stay as they are, and keep
+// the receipts of its rounds. The error is ErrConflict while a task of the loop runs.
 func (c *Client) DropLoop(ctx context.Context, id string) error {
 	_, err := c.changeLoop(ctx, id, api.ChangeStep_REMOVE)
 	return err
@@ -217,7 +213,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		}
 	}
 	if o.Result != nil && !o.Detach {
-		err = v.c.deliverRound(ctx, x, o.Result)
+		err = v.c.deliverRound(ctx, x, o.Resume != nil, o.Result)
 	}
 	return report, cmp.Or(report.Loop.Err(), err)
 }
@@ -257,9 +253,11 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 	if err != nil && o.stopsLoop(ctx) { // the farm may have the loop
 		v.c.interruptLoop(ctx, t.ID, nil)
 	}
+	if refusal, ok := errors.AsType[*ReplayError](err); ok {
+		refusal.Loop = t.ID
+		return nil, refusal
+	}
 	switch {
-	case wording.IsOtherLoop(err):
-		return nil, fmt.Errorf("run loop %s: %w\n%s", t.ID, err, rerun.StartOver)
 	case err != nil:
 		return nil, fmt.Errorf("run loop %s: %w", t.ID, err)
 	case x.GetId() == "":
@@ -299,7 +297,8 @@ func loopNotices(x *api.Step) []string {
 }
 
 // deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed parts.
-func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(string, *Info, error)) (err error) {
+// If only some results are left, that is an error, unless the user has accepted the present state.
+func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, result func(string, *Info, error)) (err error) {
 	var parts []*stepPart
 	for i, id := range x.Tasks {
 		if State(x.State) == Succeeded || slices.ContainsFunc(x.Failed, func(t *api.Task) bool { return t.Id == id }) {
@@ -308,10 +307,19 @@ func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(stri
 	}
 	s := &step{c: c}
 	s.drained.L = &s.mu
+	var gone []string
+	hasOutput := false
 	s.options.Result = func(namespace string, info *Info, readErr error) {
-		if info != nil {
+		switch {
+		case info != nil:
+			hasOutput = hasOutput || info.size() > 0
+			if info.ResultGone {
+				err = info.Err()
+			}
 			result(namespace, info, info.Err())
-		} else if !errors.Is(readErr, ErrNotFound) { // a loop is kept for longer than its parts
+		case errors.Is(readErr, ErrNotFound): // a loop is kept for longer than its parts
+			gone = append(gone, namespace)
+		default:
 			err = readErr
 		}
 	}
@@ -319,5 +327,8 @@ func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(stri
 		p.info, p.err = c.Get(ctx, p.id)
 		p.decided = true
 	})
+	if isPartial := len(gone) > 0 && hasOutput; isPartial && !isResumed {
+		return fmt.Errorf("%w: farm no longer keeps the last results of loop %s in %s", ErrNotFound, x.Id, rerun.Some(gone))
+	}
 	return err
 }

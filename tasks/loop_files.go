@@ -202,6 +202,9 @@ func (f *LoopFiles) saveLastRound(ctx context.Context, x *api.Step) (err error) 
 	if f.last > 0 && f.last == x.Done {
 		f.MissingRound = min(f.MissingRound, int(x.Done)-1)
 	}
+	if isBetweenRounds(x) && f.MissingRound >= int(x.Done) && f.gaveWayRound == 0 {
+		return fmt.Errorf("%w: farm no longer keeps the files of loop %s", ErrNotFound, f.id)
+	}
 	return nil
 }
 
@@ -216,7 +219,7 @@ func (f *LoopFiles) saveParts(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if State(part.GetState()) != Succeeded { // a loop is kept for longer than its parts
+		if State(part.GetState()) != Succeeded || part.RanAt != 0 { // a loop is kept for longer than its parts
 			continue
 		}
 		found++

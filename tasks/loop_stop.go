@@ -120,3 +120,16 @@ func explainingStop(ctx context.Context, watch func(*Loop)) func(*Loop) {
 		}
 	}
 }
+
+// skipMessage removes a failed message for which a loop waits. refusal is the answer to the usual
+// removal, which remains if the task is no such message.
+func (c *Client) skipMessage(ctx context.Context, id string, refusal error) error {
+	_, err := c.changeStep(ctx, id, api.ChangeStep_SKIP)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return refusal
+	case err != nil:
+		return fmt.Errorf("remove %s: %w", id, err)
+	}
+	return nil
+}

@@ -17,7 +17,7 @@ import (
 // [Var.Push] and [Var.Scatter], is set only once under that ID, even if it has changed since. The same ID with another value
 // is ErrConflict. A call that is skipped says so with log/slog. A step of the view gets the ID, unless its task has one.
 //
-// The farm remembers the ID for 7 days, and for as long as a later loop in these namespaces.
+// Each namespace remembers the ID for as long as it has the effect of the set.
 func (v *View) WithID(id string) *View {
 	w := *v
 	w.id = id
@@ -33,15 +33,10 @@ func (n *Namespace) WithID(id string) *Namespace {
 
 // nameChange gives a set the ID by which the farm finds its earlier call. The ID has two parts: the
 // first stands for the request, and the second for the value. The farm refuses a second value.
-func (n *Namespace) nameChange(ctx context.Context, q *api.SetKey, value []byte) error {
-	if n.id == "" {
-		q.Id = NewID()
-		return nil
-	}
+func (n *Namespace) nameChange(q *api.SetKey, value []byte) {
 	q.Name = n.id
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
 	q.Id = fmt.Sprintf("%s%.12x", q.Request, sha256.Sum256(value))
-	return nil
 }
 
 // gatherSets returns a context that collects the outcomes of a named set in one or several namespaces.
@@ -59,34 +54,19 @@ func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell fu
 	}
 }
 
-// setOnce makes a set that nameChange has named, and reports a skip or a conflict with the user's ID.
-func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey, write func() error) error {
+// setOnce makes a set with the ID of the namespace, and reports a skip or a conflict.
+func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey, value []byte) error {
+	n.nameChange(q, value)
 	ctx, tell := gatherSets(ctx, n.id, q.Key)
 	defer tell()
-	earlier := n.c.findSet(ctx, q.Id)
-	err := write()
+	t, err := n.change(ctx, "set "+q.Key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
 	switch sets := rerun.SetsOf(ctx); {
-	case wording.IsOtherChange(err): // the farm's text has only the derived ID
-		return fmt.Errorf("%w: %s", ErrConflict, sets.Refuse(n.name, n.c.namedLoopsIn(ctx, n.name)))
-	case err == nil && earlier != nil:
-		sets.Skip(n.name, unixTime(earlier.Finished))
+	case wording.IsOtherChange(err):
+		return sets.Refuse(n.name, err, ErrConflict)
+	case t.GetRanAt() != 0:
+		sets.Skip(n.name, unixTime(t.RanAt))
 	}
 	return err
-}
-
-// maxSetTries is the number of tasks that the farm creates for one set while other changes come first.
-const maxSetTries = 100
-
-// findSet returns the task that has already carried out a set, or nil. The set itself reports errors.
-func (c *Client) findSet(ctx context.Context, id string) *api.Task {
-	t, _ := c.findTask(ctx, id)
-	for try := 1; try < maxSetTries && State(t.GetState()) == Failed; try++ {
-		t, _ = c.findTask(ctx, fmt.Sprintf("%s.%d", id, try))
-	}
-	if State(t.GetState()) != Succeeded {
-		return nil
-	}
-	return t
 }
 
 // named returns a task with the ID of the view, unless it has its own.

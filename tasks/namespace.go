@@ -136,17 +136,13 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 	}
 	x.fill(q)
 	q.Namespace, q.Key = n.name, key
-	write := func() error { return n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}}) }
-	if q.Id != "" {
-		return write()
+	if q.Id == "" && n.id != "" {
+		return n.setOnce(ctx, q, x.data)
 	}
-	if err := n.nameChange(ctx, q, x.data); err != nil {
-		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+	if q.Id == "" {
+		q.Id = NewID()
 	}
-	if n.id == "" {
-		return write()
-	}
-	return n.setOnce(ctx, q, write)
+	return n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in
@@ -415,11 +411,17 @@ func (n *Namespace) async(ctx context.Context, msg *api.Call, long bool, done fu
 }
 
 func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error {
+	_, err := n.change(ctx, verb, msg)
+	return err
+}
+
+// change is like write, but also returns the farm's first answer.
+func (n *Namespace) change(ctx context.Context, verb string, msg *api.Call) (*api.Task, error) {
 	if err := n.check(); err != nil {
-		return err
+		return nil, err
 	}
 	if err := n.c.refuseIfHeld(ctx, n.name); err != nil {
-		return fmt.Errorf("%s %s: %w", verb, n.name, err)
+		return nil, fmt.Errorf("%s %s: %w", verb, n.name, err)
 	}
 	r, err := n.sendChange(ctx, msg)
 	if err == nil {
@@ -432,9 +434,9 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", verb, n.name, err)
+		return nil, fmt.Errorf("%s %s: %w", verb, n.name, err)
 	}
-	return nil
+	return r.GetTask(), nil
 }
 
 func newNamespaceInfo(n *api.Namespace) *NamespaceInfo {

@@ -21,7 +21,7 @@ type StepOptions struct {
 	Cancel bool
 	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
 	// and a task that has failed or was cancelled there runs again. If the step includes its messages, the failed ones run again too.
-	// They get the program, timeout, retries and resources of the task.
+	// They get the program, timeout, retries and resources of the task. Resume also accepts the present values after a [ReplayError].
 	Resume *View
 	// Prepare can change the code and the options of a namespace's task, or refuse the task. Several goroutines call it.
 	Prepare func(*Task) error
@@ -33,9 +33,7 @@ type StepOptions struct {
 	// Rounds makes the step a [Loop], which the farm repeats so many times even if the client ends. A round includes its messages.
 	// The same call finds the loop again, and continues it after a stop. After a failure it needs Resume, with any view, and
 	// can then bring other code and options. Cancel stops the loop after its round, unless the cause of the context is
-	// ErrDetached. If other work has changed variables of a loop with rounds left, Step logs a warning first; if a repeated
-	// setup has reset all that the loop has changed, the error is ErrConflict. Result receives the tasks of the last
-	// round, or the failed ones. A loop has no Prepare.
+	// ErrDetached. Result receives the tasks of the last round, or the failed ones. A loop has no Prepare.
 	Rounds int
 	// StoreEvery is the time between two stores of a loop's variables, at most a day. 0 means 5 seconds, or more if
 	// stores are slow. A millisecond stores each round. The rounds between two stores commit together, and run
@@ -53,7 +51,7 @@ type StepReport struct {
 	Unknown   []string // the task may still run, or the client has not learnt its outcome
 	Messages  Messages // only if the step has waited for them
 	Loop      *Loop    // only with Rounds; the lists of namespaces are then empty
-	// Notices has lines for the user: an earlier call has run the step, or its result may not be the expected one.
+	// Notices has lines for the user: an earlier call has run the step, or its tasks have warnings.
 	// View.Run logs them with log/slog.
 	Notices []string
 }
@@ -63,6 +61,8 @@ type StepReport struct {
 // earlier ones have ended. With Task.Within, which counts from each submission, Step submits 64 tasks at a time.
 //
 // A step in several namespaces includes its messages, see [View.WithMessages].
+//
+// A step or loop with an ID that has run is skipped. If the namespaces no longer fit it, the error is a *[ReplayError].
 //
 // The report is nil if the step could not begin. The error has a *ViewError if a namespace has failed, and a
 // *NamespaceError for each failed message.
@@ -85,7 +85,7 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	began := time.Now()
 	s.run(ctx)
 	s.seal(ctx)
-	s.notices = append(s.noticesOfRepetition(ctx), s.notices...)
+	s.notices = append(s.noticesOfSkip(), s.notices...)
 	s.warnIfOvertaken(ctx, began)
 	s.notices = append(s.notices, s.times.warnings()...)
 	report, err := s.report()

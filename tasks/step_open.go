@@ -91,14 +91,16 @@ func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 	switch {
 	case refusesRecord(err):
 		return s.beginUnrecorded(ctx, v)
-	case err == nil && r.GetStep().GetId() == "": // the tasks of a setup outlast the record of their step
+	case err == nil && r.GetStep().GetId() == "": // tasks without a step have the IDs of its parts
 		return s.beginAmongTasks(ctx, v)
+	case replayRefusal(err) != nil:
+		return err
 	case errors.Is(err, ErrConflict): // if the view has moved, the error lists the namespaces concerned
 		return cmp.Or(s.checkEarlierTasks(ctx, v), err)
 	case err != nil:
 		return v.failEach(err)
 	}
-	s.follow(ctx, r.GetStep())
+	s.follow(r.GetStep())
 	return nil
 }
 
@@ -111,6 +113,14 @@ func (s *step) beginAmongTasks(ctx context.Context, v *View) error {
 	return err
 }
 
+// replayRefusal returns the refusal in an error if Resume can overcome it, and otherwise nil.
+func replayRefusal(err error) *ReplayError {
+	if e, ok := errors.AsType[*ReplayError](err); ok && !e.Edited {
+		return e
+	}
+	return nil
+}
+
 // resume opens a step again, after it has checked that Resume leaves out no failed namespace.
 func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 	x, err := s.c.findStep(ctx, q.Id, true)
@@ -119,14 +129,45 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 		return err
 	case x == nil && len(s.parts) == len(s.all):
 		return s.openNamed(ctx, v, q)
+	case x == nil && err == nil:
+		return s.resumeFromReceipts(ctx, v, q)
 	case x == nil:
 		return s.beginUnrecorded(ctx, v)
-	case !x.Undone && x.Rounds == 0: // the farm refuses the others
-		s.follow(ctx, x)
+	case !x.Undone && x.Rounds == 0: // the farm decides about the others
+		s.follow(x)
 		if err := s.checkEarlierTasks(ctx, v); err != nil {
 			return err
 		}
 	}
+	return s.reopen(ctx, v, q)
+}
+
+// resumeFromReceipts resumes a step whose record has expired. Only its receipts can tell where it has
+// succeeded. A request without Resume reads them: it restores the record, or its refusal names the missing parts.
+func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep) error {
+	r, err := s.c.conn.Do(ctx, openStepCall(&api.OpenStep{Id: q.Id, Namespaces: q.Namespaces, Messages: len(s.all) == 1, Details: true}), false)
+	if refusal := replayRefusal(err); refusal != nil {
+		for _, p := range s.all {
+			if p.outcome == partChanged && slices.Contains(refusal.Resume, p.namespace) {
+				return err
+			}
+		}
+		s.isRecorded = true
+		return s.reopen(ctx, v, q)
+	}
+	if r.GetStep().GetId() == "" { // the parts report the error, if there is one
+		return s.beginUnrecorded(ctx, v)
+	}
+	s.follow(r.GetStep())
+	if err := s.checkEarlierTasks(ctx, v); err != nil {
+		_, _ = s.c.changeStep(ctx, q.Id, api.ChangeStep_SEAL) // otherwise the farm stops waiting for its parts after a minute
+		return err
+	}
+	return s.reopen(ctx, v, q)
+}
+
+// reopen sends the request of a resumed step.
+func (s *step) reopen(ctx context.Context, v *View, q *api.OpenStep) error {
 	if !v.includesMessages() {
 		r, err := s.c.conn.Do(ctx, openStepCall(q), false)
 		s.takeIDs(r.GetStep())
@@ -136,7 +177,7 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 	if t.Source == "" && t.Call == "" { // Prepare supplies the code, which messages do not need
 		t.Source, t.Program = "0", nil
 	}
-	x, err = s.c.openWithTask(ctx, q, t)
+	x, err := s.c.openWithTask(ctx, q, t)
 	s.takeIDs(x)
 	return err
 }
@@ -152,15 +193,15 @@ func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *
 }
 
 // follow takes the IDs of the tasks from the record, and notes what earlier calls have done.
-func (s *step) follow(ctx context.Context, x *api.Step) {
+func (s *step) follow(x *api.Step) {
 	s.isRecorded = true
-	s.isRepeated = len(x.Succeeded) > 0
+	s.isRepeated = len(x.Succeeded) > 0 && x.RanAt == 0
 	s.takeIDs(x)
 	for _, position := range x.Succeeded {
 		if int(position) < len(s.all) && s.all[position].namespace == x.Namespaces[position] {
-			s.all[position].ranAt = x.Began
+			s.all[position].ranAt = cmp.Or(x.RanAt, x.Began)
 		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 { // the step has grown around its first part
-			s.all[0].ranAt = x.Began
+			s.all[0].ranAt = cmp.Or(x.RanAt, x.Began)
 		}
 	}
 }
@@ -179,15 +220,15 @@ func (s *step) takeIDs(x *api.Step) {
 // farmPatience is the time for which messages wait for a part that the client has not submitted.
 const farmPatience = time.Minute
 
-// warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only
-// after a failure, or after its patience has ended.
+// warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only after
+// a failure, or after its patience has ended. A step with receipts holds its messages back instead.
 func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
 	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmPatience // the wall clock includes a suspension
 	if !s.isRecorded || !isLate {
 		return
 	}
 	x, _ := s.c.findStep(ctx, s.task.ID, true) // the results of the parts report a farm that does not answer
-	if len(x.GetOvertaken()) > 0 {
+	if len(x.GetOvertaken()) > 0 && x.RanAt == 0 {
 		s.notices = append(s.notices, fmt.Sprintf("warning: in %s, messages of step %s have run before the step's own task, which sees their changes",
 			someNamespaces(x, x.Overtaken), x.Id))
 	}
@@ -251,9 +292,9 @@ func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 	switch {
 	case err != nil:
 		return err
-	case t == nil && isLeftOut && !s.task.expiresEarly():
+	case t == nil && isLeftOut && p.ranAt == 0 && !s.task.expiresEarly():
 		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume) "+
-			"if the step has not run there; the farm forgets a task after 7 days", ErrNotFound, p.id)
+			"if the step has not run there", ErrNotFound, p.id)
 	case t == nil:
 	case t.Namespace != p.namespace:
 		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
@@ -261,7 +302,7 @@ func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
 	case State(t.State) == Succeeded:
-		p.ranAt = t.Finished
+		p.ranAt, p.earlierOrder = cmp.Or(t.RanAt, t.Finished), t.Order
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ type step struct {
 	parts    []*stepPart // the same, without those that StepOptions.Resume leaves out
 
 	isRecorded bool     // the farm has a record of the step, or is asked for one
-	isRepeated bool     // parts have succeeded in an earlier call
+	isRepeated bool     // parts have succeeded in an earlier call, and have left no receipts
 	opening    *opening // nil unless the parts are sent before the farm has confirmed the record
 	notices    []string
 	times      partTimes
@@ -70,6 +70,7 @@ type stepPart struct {
 	read          chan struct{} // closed when its reader has ended
 	mayBeLive     atomic.Bool   // a guess for hasLiveTask
 	ranAt         int64         // when an earlier call has run its task with success, or 0
+	earlierOrder  uint64        // Info.Order of that task, if the step has no record
 	sentNothing   bool          // as in Info; deliver sets it
 
 	// These fields need no lock. The submission uses them first, then the reader until it closes
@@ -270,6 +271,7 @@ func (s *step) progress(ended int, messages Messages) {
 }
 
 func (s *step) deliver(p *stepPart) {
+	p.confirmSkip()
 	s.times.add(p.info, s.task.Delay)
 	p.sentNothing = p.info != nil && p.info.sentNothing
 	if s.options.Result != nil {

@@ -186,7 +186,7 @@ func (s *step) clearFailure(ctx context.Context, p *stepPart) error {
 		return nil
 	case err != nil:
 		return err
-	case old.Err() == nil || old.Namespace != p.namespace: // the submission finds the task, or the conflict
+	case old.State == Succeeded || !old.State.Final() || old.Namespace != p.namespace: // the submission finds the task, or the conflict
 		return nil
 	case old.CheckpointBytes > 0:
 		p.outcome = partUnknown

@@ -14,7 +14,7 @@ import (
 
 // Undo restores the namespaces to their content before the step with the given ID, which has run on the same view. That
 // includes the changes of the step's messages there. Their effects in other namespaces stay, and so do timers. Undo returns the
-// namespaces that it has restored. To run the step again, use another ID.
+// namespaces that it has restored. The command of the step then runs again, unless such an effect remains.
 //
 // Undo checks all namespaces first. It returns ErrConflict and changes nothing if other work would be lost, if tasks are
 // unfinished, or if a history lacks the earlier content. A namespace that changes after the check keeps its content, and is in
@@ -53,7 +53,7 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	for _, i := range x.Changed {
 		plans[i] = &api.RestoreNamespace{Id: undoMark(x.Id) + "-" + NewID(), Namespace: x.Namespaces[i], Step: x.Id}
 	}
-	return v.c.View(x.Namespaces...).restoreAll(ctx, x.Id, plans)
+	return v.c.View(x.Namespaces...).restoreAll(ctx, plans)
 }
 
 // beginUndo lets the farm end the tasks of a step. If running parts are the obstacle, the error is
@@ -106,10 +106,7 @@ func (v *View) checkUndo(x *api.Step) error {
 }
 
 // restoreAll sends the request of each namespace that has one, and returns those that it has restored.
-func (v *View) restoreAll(ctx context.Context, step string, plans []*api.RestoreNamespace) (restored []string, err error) {
-	if err := v.c.markUndo(ctx, step, plans); err != nil {
-		return nil, err
-	}
+func (v *View) restoreAll(ctx context.Context, plans []*api.RestoreNamespace) (restored []string, err error) {
 	restored = make([]string, len(v.names))
 	err = v.each(func(i int, n *Namespace) error {
 		if plans[i] == nil {
@@ -126,14 +123,3 @@ func (v *View) restoreAll(ctx context.Context, step string, plans []*api.Restore
 
 // undoMark returns the ID of the first task that undoes a step. The IDs of the others begin with it.
 func undoMark(step string) string { return fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(step))) }
-
-// markUndo gives the first request the ID by which a client recognizes an undone step without its
-// record, unless an earlier call has used it.
-func (c *Client) markUndo(ctx context.Context, step string, plans []*api.RestoreNamespace) error {
-	earlier, err := c.findTask(ctx, undoMark(step))
-	first := slices.IndexFunc(plans, func(p *api.RestoreNamespace) bool { return p != nil })
-	if earlier == nil && first >= 0 {
-		plans[first].Id = undoMark(step)
-	}
-	return err
-}

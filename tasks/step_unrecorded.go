@@ -116,10 +116,13 @@ func (v *View) undoUnrecorded(ctx context.Context, step string) (restored []stri
 		plans[i], err = u.plan(ctx, n.name)
 		return err
 	})
+	if err == nil {
+		err = v.c.markUndo(ctx, u.step, plans)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return v.restoreAll(ctx, u.step, plans)
+	return v.restoreAll(ctx, plans)
 }
 
 // undoing is one call of View.Undo.
@@ -218,4 +221,15 @@ func (u *undoing) precedes(versions []*api.Version) bool {
 	}
 	oldest := versions[len(versions)-1]
 	return oldest.Number == 1 || oldest.Made <= u.began
+}
+
+// markUndo gives the first request the ID by which a client recognizes an undone step without a
+// record, unless an earlier call has used it.
+func (c *Client) markUndo(ctx context.Context, step string, plans []*api.RestoreNamespace) error {
+	earlier, err := c.findTask(ctx, undoMark(step))
+	first := slices.IndexFunc(plans, func(p *api.RestoreNamespace) bool { return p != nil })
+	if earlier == nil && first >= 0 {
+		plans[first].Id = undoMark(step)
+	}
+	return err
 }

@@ -47,12 +47,18 @@ func (a *app) run(ctx context.Context, args []string) int {
 // printError prints the error that ends a command with an exit code.
 func (a *app) printError(code int, err error) {
 	panicked, isBug := errors.AsType[*bug.Error](err)
+	refusal, isOfScript := errors.AsType[*tasks.ReplayError](err)
 	switch {
 	case code == cmdline.ExitInterrupted:
 		a.io.Message("interrupted")
 	case isBug:
 		fmt.Fprintln(a.io.Err, panicked.Report())
 		a.io.Message("%s. %s", err, panicked.Remedy())
+	case isOfScript:
+		a.io.Message("%s", refusal.Err)
+		for _, line := range refusal.Advice() {
+			a.io.Message("%s", line)
+		}
 	default:
 		a.io.Message("%s", err)
 	}

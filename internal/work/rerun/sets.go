@@ -1,7 +1,9 @@
 package rerun
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,9 +18,8 @@ type Sets struct {
 
 	mu      sync.Mutex
 	skipped []string
-	at      time.Time // of the first set that is skipped
-	refused map[string]bool
-	loops   []string
+	at      time.Time        // of the first set that is skipped
+	refused map[string]error // the answers of the farm
 }
 
 type setsKey struct{}
@@ -44,28 +45,23 @@ func (s *Sets) Skip(namespace string, at time.Time) {
 	}
 }
 
-// Refuse records that the ID has set another value in a namespace, in which some loops have run. It
-// returns the text of the conflict for that namespace alone.
-func (s *Sets) Refuse(namespace string, loops []string) string {
+// Refuse records the farm's answer that the ID has set another value in a namespace. It returns the
+// conflict for that namespace alone, which wraps sentinel.
+func (s *Sets) Refuse(namespace string, answer, sentinel error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refused == nil {
-		s.refused = map[string]bool{}
+		s.refused = map[string]error{}
 	}
-	s.refused[namespace] = true
-	for _, id := range loops {
-		if !slices.Contains(s.loops, id) {
-			s.loops = append(s.loops, id)
-		}
-	}
-	return s.describeConflict([]string{namespace}, loops)
+	s.refused[namespace] = answer
+	return s.conflictIn([]string{namespace}, sentinel)
 }
 
 // Refuses reports whether Refuse was called for a namespace.
 func (s *Sets) Refuses(namespace string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.refused[namespace]
+	return s.refused[namespace] != nil
 }
 
 // Notice returns the line about the skipped sets, or "".
@@ -73,7 +69,7 @@ func (s *Sets) Notice() string {
 	if len(s.skipped) == 0 {
 		return ""
 	}
-	slices.Sort(s.skipped)
+	slices.SortFunc(s.skipped, byNumber)
 	return fmt.Sprintf("the ID %s has already set %s in %s on %s, and is skipped there", s.ID, s.Variable, Some(s.skipped), Date(s.at))
 }
 
@@ -82,13 +78,24 @@ func (s *Sets) Conflict(sentinel error) error {
 	if len(s.refused) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", sentinel, s.describeConflict(slices.Sorted(maps.Keys(s.refused)), s.loops))
+	return s.conflictIn(slices.SortedFunc(maps.Keys(s.refused), byNumber), sentinel)
 }
 
-func (s *Sets) describeConflict(namespaces, loops []string) string {
-	text := fmt.Sprintf("the ID %s has already set %s in %s to another value", s.ID, s.Variable, Some(namespaces))
-	if len(loops) == 0 {
-		return text + ": use another ID for another value"
+// conflictIn words the conflict anew, because the farm's text has only an ID that is derived from the user's.
+func (s *Sets) conflictIn(namespaces []string, sentinel error) error {
+	all := &Error{Edited: true}
+	all.Err = fmt.Errorf("%w: the ID %s has already set %s in %s to another value", sentinel, s.ID, s.Variable, Some(namespaces))
+	for _, name := range namespaces {
+		if e, hasAdvice := errors.AsType[*Error](s.refused[name]); hasAdvice {
+			all.include(e)
+		}
 	}
-	return text + "; " + AfterLoops(loops)
+	if len(all.Remove) == 0 {
+		return fmt.Errorf("%w: use another ID for another value", all.Err)
+	}
+	slices.SortFunc(all.Remove, byNumber)
+	return all
 }
+
+// byNumber orders names so that c9 precedes c10.
+func byNumber(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }

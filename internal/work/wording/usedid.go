@@ -2,9 +2,7 @@ package wording
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
-	"sync"
 )
 
 // Somebody who repeats a payment can get a conflict because a new build encodes the same arguments
@@ -38,26 +36,7 @@ func IsOtherChange(err error) bool { return err != nil && strings.Contains(err.E
 // IsUsedID reports whether a conflict is about an ID, and not about a deployment, for example.
 func IsUsedID(err error) bool { return err != nil && strings.Contains(err.Error(), bareAdvice) }
 
-var otherLoop = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`loop \S+ (exists with other (code|namespaces)|has reached round)`)
-})
-
-// IsOtherLoop reports whether an error is the conflict of a command with the loop that has its ID.
-func IsOtherLoop(err error) bool { return err != nil && otherLoop().MatchString(err.Error()) }
-
 // IsRunningLoop reports whether an error is the refusal to replace a namespace of a running loop.
 func IsRunningLoop(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "which would no longer fit its rounds")
-}
-
-// namedSet matches a set with an ID as the author of a change. The ID of its task has only hashes.
-var namedSet = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(by )task ` + hashedSet + `|task ` + hashedSet + `( has put )`)
-})
-
-const hashedSet = `set-[0-9a-f]{24}-[0-9a-f]{24}(?:\.\d+)?`
-
-// WithPlainSets returns a text about the variables of a loop without the hashes of named sets.
-func WithPlainSets(text string) string {
-	return namedSet().ReplaceAllString(text, "${1}a set or scatter with an ID${2}")
 }

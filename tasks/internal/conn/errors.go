@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/command/argv"
+	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 )
 
@@ -70,6 +71,10 @@ func ReplyError(e *api.Error) error {
 	}
 	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
+	}
+	if r := e.Replay; r != nil {
+		return &rerun.Error{Err: &refusalError{sentinel: sentinel, message: wording.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
+			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, Edited: r.Edited, Resume: r.Missing}
 	}
 	return &refusalError{sentinel: sentinel, reason: e.Reason, message: wording.WithSafeAdvice(e.Message)}
 }

@@ -30,7 +30,7 @@ func (o *execOptions) flags() []cli.Flag {
 	options := slices.DeleteFunc(cmdline.OptionFlags(&o.task), func(f cli.Flag) bool { return f.Names()[0] == "timeout" })
 	return slices.Concat(o.stepFlags(), options, []cli.Flag{
 		work.EngineFlag(&o.task.Engine),
-		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the task, or ID-0, ID-1 and so on for a step. The same command again waits for the existing tasks", Destination: &o.task.ID},
+		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the task, or ID-0, ID-1 and so on for a step. The same command again waits for the existing tasks, or is skipped if they have succeeded", Destination: &o.task.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "print the ID of each task at once, instead of waiting for the results", Destination: &o.detach},
 	})
 }
@@ -96,7 +96,7 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, o *execOptions) error {
 	t := o.task
 	if t.Delay == 0 { // otherwise the namespace can change before the start
-		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil {
+		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
 			if _, missing := conn.Namespace(t.Namespace).Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
 				a.io.Message("namespace %s is new, so it has no variables yet", t.Namespace)
 			}

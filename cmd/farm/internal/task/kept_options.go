@@ -1,14 +1,10 @@
 package task
 
 import (
-	"cmp"
-	"context"
 	"time"
 
-	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/taskopts"
-	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )
@@ -16,30 +12,11 @@ import (
 // sameTime is the greatest difference between two times that count as equal. The farm moves its times with its calendar.
 const sameTime = time.Second
 
-// tellKeptOptions warns if a submission repeats the ID of a task that has other options. It returns
-// the task that has the ID, or nil.
-func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection, t *tasks.Task) *tasks.Info {
-	if t.ID == "" {
-		return nil
-	}
-	existing, err := conn.Get(ctx, t.ID)
-	if err != nil { // the submission itself reports a farm that does not answer
-		return nil
-	}
+// tellKeptOptions warns if a submission repeats the ID of a task that has other options.
+func (a *actions) tellKeptOptions(existing *tasks.Info, t *tasks.Task) {
 	if kept := keptFlags(existing, t, time.Now()); len(kept) > 0 {
 		a.io.Message("%s, and keeps its earlier %s; a change needs a new --id, with which the work would run twice",
 			wording.Existing("task", t.ID, string(existing.State)), view.FlagList(kept))
-	}
-	return existing
-}
-
-// tellIfSkipped tells the user that a task does not run again, because a task with its ID has already
-// succeeded. earlier is the task that had the ID before the submission, or nil. The farm's answer h is
-// not enough: if the client had to repeat its request, the answer can describe the task that this very
-// command has created.
-func (a *actions) tellIfSkipped(h *tasks.Submitted, earlier *tasks.Info) {
-	if h.Existing == tasks.Succeeded && earlier != nil {
-		a.io.Message("%s", rerun.SkippedTask(h.ID, cmp.Or(earlier.Finished, earlier.Submitted)))
 	}
 }
 

@@ -1,7 +1,6 @@
 package task
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/assist"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
@@ -77,7 +77,8 @@ func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *l
 func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t tasks.Task) error {
 	o := s.options
 	if isCell := t.Source != "" && t.Call == ""; isCell { // a typo would leave a failed loop behind
-		if err := s.src.CheckIn(ctx, s.conn, group.Names()[0]); err != nil {
+		first := group.Names()[0]
+		if err := s.src.CheckIn(ctx, s.conn, first); err != nil && !assist.IsLoopSkipped(ctx, s.conn.Client, first, t.ID, resumed != nil) {
 			return work.TaskEnd(s.io, s.src, nil, err, "")
 		}
 	}
@@ -107,7 +108,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	endBar()
 	s.end()
 	if report == nil {
-		return err
+		return o.withWayOn(err, t.ID, group.Names(), s.src)
 	}
 	report.Notices = news.Untold(report.Notices)
 	s.showNotices(report)
@@ -119,6 +120,8 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 		ofFiles = folder.finish(ctx, report.Loop, s.lastParts)
 	}
 	switch {
+	case report.Loop.State == tasks.Succeeded && len(s.failed) > 0: // its last results are gone, or cannot be shown
+		return cmdline.ReportedFailures(len(group.Names()), s.failed)
 	case err != nil:
 		if ofFiles != nil { // only printed, because the command returns the loop's error
 			s.io.Message("%v", ofFiles)
@@ -129,7 +132,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 		return s.showSubmitted(&tasks.Submitted{ID: report.ID}, t.Call, o.json)
 	}
 	s.io.Message("%s", view.LoopSummary(report.Loop))
-	return cmp.Or(cmdline.ReportedFailures(len(group.Names()), s.failed), ofFiles)
+	return ofFiles
 }
 
 // lastStoreLine describes the stop of a loop whose local farm ends with the interrupted command.
@@ -160,7 +163,7 @@ func (s *stepOutput) lastSummary(l *tasks.Loop) string {
 // the command.
 func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks.View, err error) error {
 	l := report.Loop
-	for _, line := range view.FailedMessages(report.Messages.Failed) {
+	for _, line := range view.FailedMessages(report) {
 		s.io.Message("%s", line)
 	}
 	s.io.Message("%s", s.lastSummary(l))

@@ -3,6 +3,7 @@ package task
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +17,6 @@ import (
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/command/argv"
 	"farm/internal/work/remark"
 	"farm/tasks"
 )
@@ -50,7 +50,7 @@ func (o *stepOptions) stepFlags() []cli.Flag {
 			Usage: "wait for the messages that the code sends, and for their messages, and fail if one of them fails. Timers do not count. " +
 				"This is the default in several namespaces, where --messages=false waits only for the code itself"},
 		&cli.StringFlag{Name: "resume", Destination: &o.resume,
-			Usage: "complete the step with this --id in `NAMESPACES`, or with {} only its messages. A step that fails prints the whole command"},
+			Usage: "complete the step with this --id in `NAMESPACES`, or with {} only its messages. It also accepts the present values after the refusal of a script. A step that fails prints the whole command"},
 		&cli.GenericFlag{Name: "rounds", Value: cmdline.Setter(o.setRounds),
 			Usage: "let the farm repeat the step with its messages `N` times, or until all namespaces call farm.VoteToStop. " +
 				"This loop outlives the command, and Ctrl-C stops it between two rounds. The same command with the same --id continues it"},
@@ -99,8 +99,13 @@ func (o *stepOptions) isStep(selection string) bool {
 
 // completion returns the command that completes a step.
 func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
-	words := []string{"farm", o.verb, "--id", report.ID}
-	if resume := view.StepResumeValue(report); resume != "" {
+	return quoteCommand(o.repetition(report.ID, view.StepResumeValue(report), selection))
+}
+
+// repetition returns the words of the present command with an ID, and with a value for --resume unless that is empty.
+func (o *stepOptions) repetition(id, resume, selection string) []string {
+	words := []string{"farm", o.verb, "--id", id}
+	if resume != "" {
 		words = append(words, "--resume", resume)
 	}
 	for _, flag := range o.kept {
@@ -115,11 +120,7 @@ func (o *stepOptions) completion(report *tasks.StepReport, selection string) str
 	if slices.ContainsFunc(args, func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }) {
 		words = append(words, "--")
 	}
-	words = append(words, args...)
-	if slices.Contains(words, "-") {
-		return argv.Quote(words) + " # with the same standard input"
-	}
-	return argv.Quote(words)
+	return append(words, args...)
 }
 
 // runStep runs a task in each namespace that its Namespace selects, and shows the results.
@@ -173,14 +174,17 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	bar.End()
 	out.end()
 	if report == nil {
-		return err
+		return o.withWayOn(err, t.ID, group.Names(), src)
 	}
 	out.showNotices(report)
 	ofFiles := out.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
 	if o.detach {
 		a.farm.WarnLocalFarmStops(conn)
 	}
-	if err != nil {
+	if refusal, isEdited := errors.AsType[*tasks.ReplayError](err); isEdited {
+		return refusal
+	}
+	if err != nil && !view.IsComplete(report) {
 		out.reportIncomplete(report, group, t.ID != "")
 		if t.FailAfterLosses == 1 {
 			a.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")
@@ -203,7 +207,7 @@ func (s *stepOutput) showNotices(report *tasks.StepReport) {
 
 // reportIncomplete says where a step has taken effect, and how to complete it.
 func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.View, hasOwnID bool) {
-	for _, line := range view.FailedMessages(report.Messages.Failed) {
+	for _, line := range view.FailedMessages(report) {
 		s.io.Message("%s", line)
 	}
 	s.io.Message("%s", view.StepOutcome(report))

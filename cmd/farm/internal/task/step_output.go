@@ -57,7 +57,8 @@ func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err e
 		return
 	}
 	s.failed = append(s.failed, err)
-	if s.alone || ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
+	_, endsCommand := errors.AsType[*tasks.ReplayError](err)
+	if s.alone || endsCommand || ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
 		return
 	}
 	if info == nil && view.IsIDConflict(err) {
@@ -103,7 +104,7 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		return err
 	}
 	if s.lastParts != nil {
-		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded}
+		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded, FilesGone: info.FilesGone}
 		return nil
 	}
 	if outDir != "" && createdNothing(info) { // a message can still create files here

@@ -12,12 +12,12 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/assist"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/taskopts"
 	"farm/internal/work/awaited"
-	"farm/internal/work/group"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/tasks"
@@ -173,7 +173,7 @@ func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, sr
 	}
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
 	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && o.Kind() == kinds.Cell {
-		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil {
+		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}
 	}
@@ -215,6 +215,9 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		}
 		if work.CancelInterrupted(ctx, conn, t.ID) {
 			a.io.Message("cancelled task %s", t.ID)
+			if isNamedCell(&t) {
+				awaitCancellation(ctx, conn, t.ID)
+			}
 		} else if h != nil && ctx.Err() != nil {
 			awaited.Leave(ctx, t.ID, t.Call, conn.Detach)
 			a.io.Message("could not cancel task %s, so it may still run", t.ID)
@@ -235,19 +238,6 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		a.io.Message(`%s only declares functions, so it has no result: call one with "farm map --call NAME", or keep them for later cells with --ns`, src.Name)
 	}
 	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())
-}
-
-// submitTask submits a task, and tells the user if its chosen ID has run before.
-func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
-	var earlier *tasks.Info
-	if !group.IsGenerated(t.ID) {
-		earlier = a.tellKeptOptions(ctx, conn, &t)
-	}
-	h, err := a.sendTask(ctx, conn, t)
-	if err == nil {
-		a.tellIfSkipped(h, earlier)
-	}
-	return h, err
 }
 
 // sendTask is submitTask without the words about its ID. It tells the user if the submission waits for room in the queue.

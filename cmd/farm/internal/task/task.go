@@ -192,6 +192,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source strin
 		line("slow", console.Visible(step.Text))
 	}
 	line("reused from", i.ReusedFrom)
+	line("receipt", view.ReceiptText(i))
 	line("created", view.SizeText(i.CreatedBytes))
 	line("discarded", console.Visible(i.Discarded))
 	line("notice", console.Visible(i.Notice))
@@ -206,7 +207,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source strin
 	for _, r := range i.Results {
 		line("result", string(r))
 	}
-	if err := i.Err(); err != nil {
+	if err := i.Err(); err != nil && !i.ResultGone {
 		line("error", err)
 	}
 	for _, c := range i.Causes {

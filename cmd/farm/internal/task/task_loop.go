@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
@@ -51,7 +50,7 @@ func isNoLoop(err error) bool {
 
 // showLoopWarnings shows the warnings that the user has not read yet.
 func (a *actions) showLoopWarnings(l *tasks.Loop, news *view.LoopNews) {
-	for _, warning := range news.Untold(slices.Concat(l.Warnings, l.RoundWarnings)) {
+	for _, warning := range news.Untold(l.RoundWarnings) {
 		a.io.Message("%s", warning)
 	}
 }
@@ -182,16 +181,13 @@ func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*ta
 }
 
 func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	for _, warning := range l.Warnings { // other work has changed its variables
-		a.io.Message("%s", warning)
-	}
 	return conn.RetryLoop(a.io.WithRemarks(ctx), l.ID)
 }
 
-// removeLoop ends a loop for good. As for a task, the ID of a success stays protected without force.
+// removeLoop ends a loop for good. As for a task, a success needs force.
 func removeLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop, force bool) error {
 	if l.State == tasks.Succeeded && !force {
-		return fmt.Errorf("%w: loop %s has succeeded, and its command would run again after a removal: use --force", tasks.ErrConflict, l.ID)
+		return fmt.Errorf("%w: loop %s has succeeded, and a removal discards its output and files: use --force", tasks.ErrConflict, l.ID)
 	}
 	return conn.DropLoop(ctx, l.ID)
 }

@@ -18,7 +18,7 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 	var force bool
 	cmd := a.bulkCommand(bulkVerb{name: "remove", usage: "remove finished tasks", participle: "removed", states: append(slices.Clip(parkedStates), tasks.Unconfirmed, tasks.Succeeded), defaultStates: "failed",
 		description: "Without this command, farm removes tasks at the end of their retention period (--keep). A task runs again if its ID is submitted " +
-			"after its removal, so succeeded tasks need --force. There are two exceptions. The command removes a succeeded task that has created files, " +
+			"after its removal, so succeeded tasks need --force; in a namespace, the receipt of its ID stays with its effect. There are two exceptions. The command removes a succeeded task that has created files, " +
 			"after the end of its job, to make room for other files. And while full disks stop the farm, --state succeeded also removes " +
 			"the tasks that have no --keep. The ID of a loop ends it for good, and removes its output and files. " +
 			"With --force, the ID of its failed message lets it continue without that message. " +

@@ -81,6 +81,24 @@ func CheckIn(ctx context.Context, client *tasks.Client, ns, engine, source strin
 	}
 }
 
+// IsSkipped reports whether the cell with an ID, which can be empty, has already run in a namespace. It need
+// not pass CheckIn then, because later commands of its script can have changed or removed its variables.
+func IsSkipped(ctx context.Context, client *tasks.Client, ns, id string) bool {
+	if ns == "" || id == "" {
+		return false
+	}
+	hasRun, _ := client.Namespace(ns).HasRun(ctx, id) // without an answer, the check counts
+	return hasRun
+}
+
+// IsLoopSkipped is IsSkipped for a loop. The resumption of an unfinished loop can bring new code, which needs the check.
+func IsLoopSkipped(ctx context.Context, client *tasks.Client, ns, id string, isResumed bool) bool {
+	if l, err := client.Loop(ctx, id); isResumed && err == nil && l.State != tasks.Succeeded {
+		return false
+	}
+	return IsSkipped(ctx, client, ns, id)
+}
+
 func haveUnfinishedTasks(ctx context.Context, client *tasks.Client, namespaces []string) (bool, error) {
 	for _, name := range namespaces {
 		for _, state := range []tasks.State{tasks.Queued, tasks.Running} {

@@ -16,6 +16,7 @@ import (
 	"farm/internal/taskopts"
 	"farm/internal/work/awaited"
 	"farm/internal/work/names"
+	"farm/internal/work/rerun"
 	"farm/tasks"
 )
 
@@ -132,18 +133,22 @@ const maxLingeringBody = 1 << 10
 
 // send passes a task to the farm. If the request waits, a quick task can end before send returns.
 func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
+	ctx := c.ctx
+	if c.r.Header.Get("Idempotency-Key") != "" {
+		ctx = rerun.WithoutReceipt(ctx)
+	}
 	if c.wait == 0 {
-		return c.farm.Submit(c.ctx, t)
+		return c.farm.Submit(ctx, t)
 	}
 	// An election repeats an unanswered submission, which would run a task again that has already expired.
 	// The repetition also finds its own task, so the first request with an ID would look like a second one.
 	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
-		return c.farm.Submit(awaited.Context(c.ctx), t)
+		return c.farm.Submit(awaited.Context(ctx), t)
 	}
 	c.dropBody()
 	linger := min(c.wait/2, awaited.MaxLinger)
 	began := time.Now()
-	h, err := c.farm.Submit(awaited.Lingering(c.ctx, linger), t)
+	h, err := c.farm.Submit(awaited.Lingering(ctx, linger), t)
 	c.wait -= min(time.Since(began), linger)
 	return h, err
 }

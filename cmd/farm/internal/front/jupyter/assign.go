@@ -64,10 +64,15 @@ func (r *run) assignByCell(before *scope, name string, set func(variable string)
 	}
 	err := set(next)
 	if err == nil {
-		move := fmt.Sprintf("{ var %[2]sZero %[3]s; %[1]s = %[2]s; %[2]s = %[2]sZero }", name, next, typ)
+		move := moveCell(name, next, typ)
 		if _, err = r.runTask(ns, move, ignoreEvent); err != nil {
 			err = r.explain(err, ns, move)
 		}
 	}
 	return errors.Join(err, r.conn.Namespace(ns).Delete(r.wait, next))
+}
+
+// moveCell returns the cell that moves the value of a temporary variable into another one.
+func moveCell(to, from, typ string) string {
+	return fmt.Sprintf("{ var %[2]sZero %[3]s; %[1]s = %[2]s; %[2]s = %[2]sZero }", to, from, typ)
 }

@@ -46,8 +46,8 @@ type run struct {
 	out  *output
 	io   *console.Streams // writes to out
 
-	setID   string   // for the sets of a magic with --id, see storeInTargets
-	setters sync.Map // *tasks.Namespace by name, see forEachTogether
+	once    *onceMagic // nil unless a magic with --id runs
+	setters sync.Map   // *tasks.Namespace by name, see forEachTogether
 
 	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting for
 	// their outcome.

@@ -109,14 +109,23 @@ func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
 
 // storeEncoded sets a variable to an encoded value. It declares the variable, unless that has the given type.
 func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) error {
+	if r.once != nil {
+		return r.storeOnce(before, name, typ, encoded)
+	}
 	declaration := ""
-	if t := before.typeOf(name); t == nil || before.source(t) != typ {
+	if !before.hasType(name, typ) {
 		declaration = fmt.Sprintf("var %s %s", name, typ)
 	}
 	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.setterOf(before.namespace), variable, encoded) })
 }
 
+// hasType reports whether a variable exists with a type.
+func (s *scope) hasType(name, typ string) bool {
+	t := s.typeOf(name)
+	return t != nil && s.source(t) == typ
+}
+
 // setList stores an encoded list. See namespace.Given for this use of SetJSON.
 func (r *run) setList(in *tasks.Namespace, name string, list []byte) error {
-	return in.WithID(r.setID).SetJSON(r.wait, name, list)
+	return in.SetJSON(r.wait, name, list)
 }

@@ -128,11 +128,11 @@ func (r *run) scatter(s step) error {
 	if err := r.prepareTargets(s, targets, choice, scope, parts, scope.source(element)); err != nil {
 		return err
 	}
-	err = r.storeInTargets(s, targets, parts, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) })
+	isRepeated, err := r.storeInTargets(s, targets, parts, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) })
 	if err != nil {
 		return err
 	}
-	if err := r.removeOldParts(targets, name); err != nil {
+	if err := r.removeOldParts(targets, name, s.options.onceID, isRepeated); err != nil {
 		return err
 	}
 	return r.changeMemos(r.wait, func(n *memos) { n.Scattered[name] = choice })

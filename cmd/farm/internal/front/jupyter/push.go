@@ -29,7 +29,8 @@ func (r *run) push(s step) error {
 	if err := r.prepareTargets(s, targets, choice, from, parts, typ); err != nil {
 		return err
 	}
-	return r.storeInTargets(s, targets, parts, func(i int) error { return r.storeWrapped(targets[i], name, typ, part) })
+	_, err = r.storeInTargets(s, targets, parts, func(i int) error { return r.storeWrapped(targets[i], name, typ, part) })
+	return err
 }
 
 // pull runs %pull.

@@ -2,6 +2,7 @@ package jupyter
 
 import (
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -80,12 +81,6 @@ func (r *run) parallel(s step) error {
 	if err := r.recordChange(s, targets, choice, task.ID); err != nil {
 		return err
 	}
-	group := r.conn.View(targets...)
-	if o.messages {
-		group = group.WithMessages()
-	} else if o.partsOnly {
-		group = group.WithoutMessages()
-	}
 	bar := r.out.progressBar()
 	defer bar.remove()
 	failures, ids := map[string]error{}, map[string]string{}
@@ -95,7 +90,10 @@ func (r *run) parallel(s step) error {
 		StoreEvery: o.storeEvery,
 		Prepare: func(t *tasks.Task) error {
 			t.Source = cell.Replacing(assist.New(r.conn, t.Namespace).Rasterize(r.work, s.code))
-			return assist.CheckIn(r.work, r.conn, t.Namespace, "", t.Source)
+			if err := assist.CheckIn(r.work, r.conn, t.Namespace, "", t.Source); err != nil && !assist.IsSkipped(r.work, r.conn, t.Namespace, o.id) {
+				return err
+			}
+			return nil
 		},
 		Progress: func(ended, total, messages, failed int) {
 			if ended < total || messages > 0 {
@@ -113,7 +111,8 @@ func (r *run) parallel(s step) error {
 	var news view.LoopNews
 	if o.rounds > 0 { // a typo would leave a failed loop behind
 		task.Source = cell.Replacing(s.code)
-		if err := assist.CheckIn(r.work, r.conn, targets[0], "", task.Source); err != nil {
+		err := assist.CheckIn(r.work, r.conn, targets[0], "", task.Source)
+		if err != nil && !assist.IsLoopSkipped(r.work, r.conn, targets[0], o.id, resumed != nil) {
 			return r.explain(err, targets[0], s.code)
 		}
 		options.Prepare, options.Rounds, options.Watch = nil, o.rounds, r.watchLoop(bar, &news)
@@ -121,15 +120,19 @@ func (r *run) parallel(s step) error {
 	} else if err := r.warnOfLoop(o.id, targets); err != nil {
 		return err
 	}
-	report, err := group.Step(r.io.WithRemarks(r.work), task, options)
+	report, err := o.group(r.conn, targets).Step(r.io.WithRemarks(r.work), task, options)
+	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
+		choice = view.Selection(targets)
+	}
+	if refusal, ok := errors.AsType[*tasks.ReplayError](err); ok {
+		refusal.GoOn = "run the cell with the first line " + o.firstLine(o.id, view.ResumeValue(refusal.Resume)) + " " + choice
+		return refusal
+	}
 	if report == nil {
 		return err
 	}
 	report.Notices = news.Untold(report.Notices)
 	r.showNotices(report)
-	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
-		choice = view.Selection(targets)
-	}
 	if err == nil {
 		r.showDetached(o, report, choice)
 		return nil
@@ -152,6 +155,18 @@ func (r *run) parallel(s step) error {
 	return o.withRemedy(err, report, choice)
 }
 
+// group returns the view of the step.
+func (o pxOptions) group(c *tasks.Client, targets []string) *tasks.View {
+	switch group := c.View(targets...); {
+	case o.messages:
+		return group.WithMessages()
+	case o.partsOnly:
+		return group.WithoutMessages()
+	default:
+		return group
+	}
+}
+
 // watchLoop returns a function that shows the progress and the news of a loop.
 func (r *run) watchLoop(bar *progressBar, news *view.LoopNews) func(*tasks.Loop) {
 	var meter console.RoundMeter
@@ -166,7 +181,7 @@ func (r *run) watchLoop(bar *progressBar, news *view.LoopNews) func(*tasks.Loop)
 // showDetached tells the user how to return to a loop that runs without the notebook.
 func (r *run) showDetached(o pxOptions, report *tasks.StepReport, choice string) {
 	if o.detach && report.Loop.State == tasks.Running {
-		r.out.note("Loop %s runs in the farm. To wait for it, run the cell with this first line:\n%s %s", report.ID, o.firstLine(report), choice)
+		r.out.note("Loop %s runs in the farm. To wait for it, run the cell with this first line:\n%s %s", report.ID, o.firstLine(report.ID, view.StepResumeValue(report)), choice)
 	}
 }
 
@@ -180,8 +195,8 @@ func (r *run) showNotices(report *tasks.StepReport) {
 	}
 }
 
-// firstLine returns the magic that returns to a step, without its targets.
-func (o pxOptions) firstLine(report *tasks.StepReport) string {
+// firstLine returns the magic that returns to a step, without its targets. resume can be empty.
+func (o pxOptions) firstLine(id, resume string) string {
 	line := "%%px"
 	if o.messages {
 		line += " --messages"
@@ -203,8 +218,8 @@ func (o pxOptions) firstLine(report *tasks.StepReport) string {
 	if o.memory > 0 {
 		line += " --memory " + resources.FormatSize(o.memory)
 	}
-	line += " --id " + report.ID
-	if resume := view.StepResumeValue(report); resume != "" {
+	line += " --id " + id
+	if resume != "" {
 		line += " --resume " + resume
 	}
 	return line
@@ -216,17 +231,20 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	if !mayHaveChanged && o.id == "" { // the user can simply run the cell again
 		return err
 	}
+	if hasEnded := report.Loop != nil && report.Loop.State == tasks.Succeeded; hasEnded || view.IsComplete(report) { // only results are missing
+		return err
+	}
 	state, purpose := view.StepOutcome(report), "To complete the step"
 	if report.Loop != nil {
 		state, purpose = view.LoopSummary(report.Loop), "To continue the loop"
 	}
 	e := *describe(err)
-	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report.Messages.Failed)...)
+	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report)...)
 	lines = append(lines, state)
 	if l := report.Loop; l != nil && l.Stopping && !l.Storing {
 		lines = append(lines, awaited.CutAdvice(l.ID))
 	}
-	lines = append(lines, purpose+", run the cell with this first line:", o.firstLine(report)+" "+choice)
+	lines = append(lines, purpose+", run the cell with this first line:", o.firstLine(report.ID, view.StepResumeValue(report))+" "+choice)
 	e.text = strings.Join(lines, "\n")
 	return &e
 }

@@ -148,14 +148,17 @@ func (r *run) othersWithVariable(targets, candidates []string, name string) ([]s
 }
 
 // removeOldParts removes a list from the numbered namespaces beyond the targets. A list that a function
-// needs becomes empty instead.
-func (r *run) removeOldParts(targets []string, name string) error {
+// needs becomes empty instead. id is that of the magic, and isRepeated means that it has run before.
+func (r *run) removeOldParts(targets []string, name, id string, isRepeated bool) error {
 	if !isEngineOf(r.name, targets[0]) {
 		return nil
 	}
 	engines, err := enginesOf(r.work, r.conn, r.name)
 	if err != nil {
 		return err
+	}
+	if id != "" {
+		return r.emptyOldParts(id, targets, engines, name, isRepeated)
 	}
 	others, err := r.othersWithVariable(targets, engines, name)
 	if err != nil {

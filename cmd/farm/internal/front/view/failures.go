@@ -11,9 +11,24 @@ import (
 // noReceiver stands for the namespace of a failed task that has none, see tasks.Messages.
 const noReceiver = "?"
 
-// FailedMessages returns a line for each different error of failed messages.
-func FailedMessages(failed []*tasks.NamespaceError) []string {
-	return failureLines(failed, "messages", "to")
+// FailedMessages returns a line for each different error of a step's failed messages.
+func FailedMessages(r *tasks.StepReport) []string {
+	failed, lackingParts := r.Messages.Failed, slices.Concat(r.Unchanged, r.Unknown)
+	var waiting []string
+	others := slices.DeleteFunc(slices.Clone(failed), func(e *tasks.NamespaceError) bool {
+		reason, ok := errors.AsType[*tasks.TaskError](e)
+		missesPart := ok && reason.Kind == "dependency" && slices.Contains(lackingParts, e.Namespace)
+		if missesPart && !slices.Contains(waiting, e.Namespace) {
+			waiting = append(waiting, e.Namespace)
+		}
+		return missesPart
+	})
+	lines := failureLines(others, "messages", "to")
+	if len(waiting) > 0 {
+		const text = "the messages to %s have not run, because the step has not succeeded there; the command that completes the step delivers them"
+		lines = append(lines, fmt.Sprintf(text, Selection(waiting)))
+	}
+	return lines
 }
 
 // LoopFailures returns a line for each different error of a loop's parts and messages.

@@ -75,6 +75,7 @@ type TaskJSON struct {
 	Uses         []string `json:"uses,omitempty" about:"grants that it needs, as in --use"`
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
 	ReusedFrom   string   `json:"reused_from,omitempty" about:"task that has computed the result, if --reuse has taken it from there"`
+	RanAt        string   `json:"ran_at,omitempty" about:"if the task had expired, and stands for the receipt in its namespace: time of the original success"`
 	Discarded    string   `json:"discarded,omitempty" about:"name of one created file, if farm has not kept them"`
 	Notice       string   `json:"notice,omitempty" about:"a remark, for example that the command has run without the sandbox, or that a removal leaves timers"`
 	ProcessJSON           // only in task show
@@ -107,7 +108,7 @@ func Task(i *tasks.Info) TaskJSON {
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
 		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
-	t.ReusedFrom = i.ReusedFrom
+	t.ReusedFrom, t.RanAt = i.ReusedFrom, Time(i.RanAt)
 	t.Method, t.DeploymentVersion = i.Method, i.DeploymentVersion
 	t.Source = i.Source
 	t.Cautions, t.RetryRefusal, t.KeySince = i.Cautions, i.RetryRefusal, i.KeySince

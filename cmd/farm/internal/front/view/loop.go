@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"farm/internal/taskopts"
-	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -131,7 +130,7 @@ func LoopWarning(ctx context.Context, c *tasks.Client, id string, names []string
 	}
 	for _, l := range loops {
 		if l.State != tasks.Cancelled && !l.Steerable && slices.ContainsFunc(l.Namespaces, isNamed) {
-			if hasRun(ctx, c, id, len(names)) {
+			if hasRun(ctx, c, id, names) {
 				return "", nil
 			}
 			return otherCodeWarning(l), nil
@@ -140,19 +139,13 @@ func LoopWarning(ctx context.Context, c *tasks.Client, id string, names []string
 	return "", nil
 }
 
-// hasRun reports whether a single task has succeeded, or the first and the last part of a step.
-func hasRun(ctx context.Context, c *tasks.Client, id string, parts int) bool {
-	if id == "" || group.IsGenerated(id) {
-		return false
+// hasRun reports whether the work with an ID has run in the first and the last namespace.
+func hasRun(ctx context.Context, c *tasks.Client, id string, names []string) bool {
+	hasRunIn := func(name string) bool {
+		found, _ := c.Namespace(name).HasRun(ctx, id) // without an answer, the warning stays
+		return found
 	}
-	hasSucceeded := func(task string) bool {
-		i, err := c.Get(ctx, task)
-		return err == nil && i.State == tasks.Succeeded
-	}
-	if parts == 1 && hasSucceeded(id) {
-		return true
-	}
-	return hasSucceeded(group.TaskID(id, 0)) && hasSucceeded(group.TaskID(id, parts-1))
+	return id != "" && hasRunIn(names[0]) && hasRunIn(names[len(names)-1])
 }
 
 // otherCodeWarning returns the text of LoopWarning.

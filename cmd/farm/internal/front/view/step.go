@@ -1,46 +1,22 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"farm/internal/work/group"
 	"farm/internal/work/remark"
+	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
-// Selection returns a selection of exactly these names in their order, with ranges for consecutive numbers.
-func Selection(names []string) string {
-	var parts []string
-	for len(names) > 0 {
-		part, count := firstRange(names)
-		parts = append(parts, part)
-		names = names[count:]
-	}
-	return strings.Join(parts, ",")
-}
-
-// firstRange returns a range or a name for the beginning of a list, and the number of names for which it stands.
-func firstRange(names []string) (part string, count int) {
-	stem := strings.TrimRight(names[0], "0123456789")
-	digits := names[0][len(stem):]
-	first, err := strconv.ParseUint(digits, 10, 30)
-	count = 1
-	for err == nil && count < len(names) && names[count] == fmt.Sprintf("%s%0*d", stem, len(digits), int(first)+count) {
-		if digits[0] == '0' && len(digits) > 1 && len(names[count]) > len(names[0]) { // the range would pad all numbers to this width
-			break
-		}
-		count++
-	}
-	if count == 1 {
-		return names[0], 1
-	}
-	return fmt.Sprintf("%s{%s..%s}", stem, digits, names[count-1][len(stem):]), count
-}
+// Selection returns a selection of exactly these names in their order.
+func Selection(names []string) string { return group.Selection(names) }
 
 // StepOutcome returns one line that says where an incomplete step has taken effect.
 func StepOutcome(r *tasks.StepReport) string {
@@ -67,10 +43,15 @@ func StepResumeValue(r *tasks.StepReport) string {
 	if r.Loop != nil && r.Loop.State != tasks.Failed {
 		return ""
 	}
-	if len(r.Unchanged)+len(r.Unknown) == 0 {
-		return NoNamespaces
-	}
-	return Selection(slices.Concat(r.Unchanged, r.Unknown))
+	return ResumeValue(slices.Concat(r.Unchanged, r.Unknown))
+}
+
+// ResumeValue returns the value of --resume for some namespaces, or for none.
+func ResumeValue(names []string) string { return cmp.Or(Selection(names), NoNamespaces) }
+
+// IsComplete reports whether a plain step has taken effect everywhere. Its error can then only concern the results.
+func IsComplete(r *tasks.StepReport) bool {
+	return r.Loop == nil && len(r.Unchanged)+len(r.Unknown)+len(r.Messages.Failed)+r.Messages.Due == 0
 }
 
 // IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work. No
@@ -133,4 +114,19 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 		return warning, nil
 	}
 	return fmt.Sprintf(`%s; with "%s --messages", a step in one namespace waits for its messages and reports their errors`, warning, command), nil
+}
+
+// ReceiptText explains a task that stands for its receipt. It returns "" for other tasks.
+func ReceiptText(i *tasks.Info) string {
+	if i.RanAt.IsZero() {
+		return ""
+	}
+	text := "the task has succeeded on " + rerun.Date(i.RanAt) + ", and has expired since; its namespace remembers the ID"
+	if i.ResultGone {
+		text += "; its value and output are gone"
+	}
+	if i.FilesGone {
+		text += "; its files are gone"
+	}
+	return text
 }
