@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,16 +40,22 @@ func testLatePart(x teller) {
 	x.expect("n", []int{1, 3}, "late0", "late1")
 	x.must(x.Namespace("late1").Set(x.ctx, "n", 0))
 	x.must(x.step(v, "", "n++"))
-	x.wantNotice(v, task, tasks.StepOptions{}, "has changed late1 since")
+	_, err = v.Step(x.ctx, task, tasks.StepOptions{})
+	if refusal, ok := errors.AsType[*tasks.ReplayError](err); !ok || !slices.Equal(refusal.Remove, v.Names()) {
+		x.t.Errorf("after other work: %v", err)
+	}
 }
 
+// The message to over1 waits for the part that has failed there.
 func testOvertakenPart(x teller) {
 	v := x.group("over0", "over1")
 	x.exec("over0", "d = 1", "")
 	if x.step(v, "over", `Divide(); farm.Send("over1", "Add")`) == nil {
 		x.t.Fatal("the step has succeeded")
 	}
-	x.wantNotice(v, tasks.Task{ID: "over", Source: "n++"}, tasks.StepOptions{Resume: x.View("over1")}, "in over1, messages of step over")
+	_, err := v.Step(x.ctx, tasks.Task{ID: "over", Source: "n = 10"}, tasks.StepOptions{Resume: x.View("over1")})
+	x.must(err)
+	x.expect("n", []int{11}, "over1")
 }
 
 func testResumedOptions(x teller) {

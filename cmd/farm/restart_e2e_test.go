@@ -101,7 +101,7 @@ func (s guideScript) run(lines int) string {
 		var said strings.Builder
 		cmd := s.command(line)
 		cmd.Stdout, cmd.Stderr = &out, &said
-		if err := cmd.Run(); err != nil || strings.Contains(said.String(), "result can be wrong") {
+		if err := cmd.Run(); err != nil {
 			s.Errorf("%s, line %d: %v, %s", s.prefix, line, err, &said)
 		}
 	}
@@ -140,22 +140,31 @@ func TestScriptStartsAgain(t *testing.T) {
 
 	s.commands[0] = regexp.MustCompile(`--id \S+`).ReplaceAllString(s.commands[0], "")
 	s.run(1)
-	f.want(4, "", "and repeat only the loop's command\nto begin again, give the loop a new ID\nto run a setup only once", "exec", "--id", "aheat", "--rounds", "10000", "arod{0..3}", "relax()")
+	f.want(4, "", "to begin anew: farm ns remove 'arod{0..3}', and start the script again", "exec", "--id", "aheat", "--rounds", "10000", "arod{0..3}", "relax()")
 
 	f.setsOnce()
 	f.outlivesSIGTERM()
-	f.warnsAfterARemoval()
+	f.skipsARemovedLoop()
+	f.repeatsAnInterruptedCell()
 }
 
-func (f restartFarm) warnsAfterARemoval() {
+func (f restartFarm) skipsARemovedLoop() {
 	s := f.script("b")
 	s.wantUnbrokenResult()
 	f.want(0, "", "", "task", "remove", "--force", "bheat")
-	s.run(1)
-	f.want(0, "", "brod0 still has the results of a removed loop", "exec", "--id", "bheat", "--rounds", "1", "--store-every", "1h", "brod{0..3}", "relax()")
+	s.wantUnbrokenResult()
+}
 
-	f.want(0, "", "", "task", "remove", "--force", "bheat")
-	s.commands[0] = strings.Replace(s.commands[0], "--id ", "--id new-", 1)
+func (f restartFarm) repeatsAnInterruptedCell() {
+	f.want(0, "", "", "exec", "alone", `import "farm"; n := 0`)
+	s := guideScript{restartFarm: f, commands: []string{"farm exec --id alone alone 'farm.Wait(n > 0); n + 1'"}, output: "2\n"}
+	s.interrupt(0, syscall.SIGINT, func() {
+		await(f.T, "the cell", func() bool {
+			i, _ := f.client.Get(f.Context(), "alone")
+			return i != nil && i.Blocked
+		})
+	})
+	f.want(0, "", "", "set", "alone", "n", "1")
 	s.wantUnbrokenResult()
 }
 
@@ -172,9 +181,9 @@ func (f restartFarm) setsOnce() {
 		f.want(0, "", "", loop(rounds)...)
 	}
 	f.want(0, "s0: 16\ns1: 27\n", "", "get", "s*", "n")
-	f.want(4, "", "has already set n in s0 to another value; a new ID for this command alone repeats no round of loop s", "set", "--id", "start", "s0", "n", "6")
+	f.want(4, "", "has already set n in s0 to another value\nfarm: to begin anew: farm ns remove s0,", "set", "--id", "start", "s0", "n", "6")
 	f.want(0, "", "", "set", "s1", "n", "0")
-	f.want(0, "", "n in s1 by task", loop("3")...)
+	f.want(4, "", "has changed n in s1 since loop s ran", loop("3")...)
 	f.want(0, `{"Shown":1,"hidden":2}`, "", "exec", "s*", "struct{ Shown, hidden int }{1, 2}")
 }
 

@@ -85,7 +85,7 @@ func TestNotebookStartsAgain(t *testing.T) {
 	f.interruptAt(t, "again", loopCell, syscall.SIGINT)
 	f.runFromTheTop(t, "again")
 	c := open(t)
-	c.fails("rate := 4\n%push --id setup rate again-{0..1}", "has already set rate in again-0, again-1 to another value; a new ID for this command alone repeats no round of loop again")
+	c.fails("rate := 4\n%push --id setup rate again-{0..1}", "to begin anew: farm ns remove 'again-{0..1}'")
 	for _, said := range []string{"", "the ID once has already set rate in declared-0, declared-1 on"} {
 		if shown := c.run("%%px --id declared declared-{0..1}\nvar rate int").text(); strings.Contains(shown, "warning") {
 			t.Errorf("a declaration before a named %%push is alarmed: %s", shown)
@@ -93,7 +93,23 @@ func TestNotebookStartsAgain(t *testing.T) {
 		c.run("%push --id once rate declared-{0..1}", said)
 	}
 	c.run("%%px again-0\nxs[0] = 7")
-	c.run("%%px --rounds 41 --id again again-{0..1}\nxs[0] += rate", "xs in again-0 by task")
+	const goOn = "%%px --rounds 41 --id again --resume {} again-{0..1}"
+	c.fails("%%px --rounds 41 --id again again-{0..1}\nxs[0] += rate", "with the first line "+goOn)
+	c.run(goOn+"\nxs[0] += rate", "after round 41")
+}
+
+// A %push can need cells: one for a new type, and others for a variable that shares memory.
+func TestNamedPushRepeatsItsCells(t *testing.T) {
+	tier.Gate(t)
+	c := open(t)
+	for range 2 {
+		c.run("word, xs := 5, []int{1, 2}")
+		c.run("%%px --id cells-setup cells-{0..1}\nword, xs := \"a\", []int{0}; p, sum := &xs, 0")
+		c.run("%push --id cells word\n%push --id cells xs")
+		c.run("%%px --id cells --rounds 2\nsum += word + (*p)[1]; xs[1]++; sum", "[cells-1] 15")
+		c.run("%%px --id cells-end\nword := false")
+	}
+	c.fails("xs[0]++\n%push --id cells xs", "has already set xs in cells-0, cells-1 to another value")
 }
 
 func TestNotebookSurvivesEachInterruption(t *testing.T) {
