@@ -342,7 +342,7 @@ func (x NamedFile_Scope) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NamedFile_Scope.Descriptor instead.
 func (NamedFile_Scope) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{6, 0}
+	return file_farm_proto_rawDescGZIP(), []int{7, 0}
 }
 
 type ChangeStep_Change int32
@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215, 0}
+	return file_farm_proto_rawDescGZIP(), []int{216, 0}
 }
 
 type Calls struct {
@@ -2363,6 +2363,7 @@ type Error struct {
 	Code          Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=farm.v1.Code" json:"code,omitempty"`
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // for people
 	Reason        Reason                 `protobuf:"varint,3,opt,name=reason,proto3,enum=farm.v1.Reason" json:"reason,omitempty"`
+	Replay        *Replay                `protobuf:"bytes,22,opt,name=replay,proto3" json:"replay,omitempty"` // with CONFLICT: a command with an ID does not fit its receipts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2416,6 +2417,108 @@ func (x *Error) GetReason() Reason {
 		return x.Reason
 	}
 	return Reason_REASON_UNSPECIFIED
+}
+
+func (x *Error) GetReplay() *Replay {
+	if x != nil {
+		return x.Replay
+	}
+	return nil
+}
+
+// Replay tells why a script that starts again is refused, and what lets it begin anew.
+type Replay struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Cause  string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`   // Error.message without its advice
+	Stop   []string               `protobuf:"bytes,2,rep,name=stop,proto3" json:"stop,omitempty"`     // loops that must stop first
+	Remove []string               `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"` // namespaces
+	// The refused command has had an effect that no removal of namespaces takes back. A loop must then be removed too, and a
+	// step needs a new ID.
+	KeepsId       bool     `protobuf:"varint,4,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
+	CancelTimers  bool     `protobuf:"varint,26,opt,name=cancel_timers,json=cancelTimers,proto3" json:"cancel_timers,omitempty"` // the removal needs DropNamespace.cancel
+	Missing       []string `protobuf:"bytes,27,rep,name=missing,proto3" json:"missing,omitempty"`                                // members in which the part of a plain step must still run, if the user goes on
+	Edited        bool     `protobuf:"varint,28,opt,name=edited,proto3" json:"edited,omitempty"`                                 // the ID has a receipt of other work, so resume is no way on
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Replay) Reset() {
+	*x = Replay{}
+	mi := &file_farm_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replay) ProtoMessage() {}
+
+func (x *Replay) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replay.ProtoReflect.Descriptor instead.
+func (*Replay) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Replay) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Replay) GetStop() []string {
+	if x != nil {
+		return x.Stop
+	}
+	return nil
+}
+
+func (x *Replay) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *Replay) GetKeepsId() bool {
+	if x != nil {
+		return x.KeepsId
+	}
+	return false
+}
+
+func (x *Replay) GetCancelTimers() bool {
+	if x != nil {
+		return x.CancelTimers
+	}
+	return false
+}
+
+func (x *Replay) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *Replay) GetEdited() bool {
+	if x != nil {
+		return x.Edited
+	}
+	return false
 }
 
 // Work describes what a worker executes for a task.
@@ -2477,7 +2580,7 @@ type Work struct {
 
 func (x *Work) Reset() {
 	*x = Work{}
-	mi := &file_farm_proto_msgTypes[5]
+	mi := &file_farm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2592,7 @@ func (x *Work) String() string {
 func (*Work) ProtoMessage() {}
 
 func (x *Work) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[5]
+	mi := &file_farm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2605,7 @@ func (x *Work) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Work.ProtoReflect.Descriptor instead.
 func (*Work) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{5}
+	return file_farm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Work) GetSource() string {
@@ -2752,7 +2855,7 @@ type NamedFile struct {
 
 func (x *NamedFile) Reset() {
 	*x = NamedFile{}
-	mi := &file_farm_proto_msgTypes[6]
+	mi := &file_farm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2867,7 @@ func (x *NamedFile) String() string {
 func (*NamedFile) ProtoMessage() {}
 
 func (x *NamedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[6]
+	mi := &file_farm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2880,7 @@ func (x *NamedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedFile.ProtoReflect.Descriptor instead.
 func (*NamedFile) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{6}
+	return file_farm_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NamedFile) GetPath() string {
@@ -2843,7 +2946,7 @@ type LeftFiles struct {
 
 func (x *LeftFiles) Reset() {
 	*x = LeftFiles{}
-	mi := &file_farm_proto_msgTypes[7]
+	mi := &file_farm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2958,7 @@ func (x *LeftFiles) String() string {
 func (*LeftFiles) ProtoMessage() {}
 
 func (x *LeftFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[7]
+	mi := &file_farm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2971,7 @@ func (x *LeftFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftFiles.ProtoReflect.Descriptor instead.
 func (*LeftFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{7}
+	return file_farm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeftFiles) GetStates() []uint64 {
@@ -2966,13 +3069,14 @@ type Submit struct {
 	Step string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
 	// It becomes Work.leftovers. A leader of release 0.11 drops it here, and so still recognises a repeated request.
 	Leftovers     Leftovers `protobuf:"varint,2301,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"`
+	NoReceipt     bool      `protobuf:"varint,2319,opt,name=no_receipt,json=noReceipt,proto3" json:"no_receipt,omitempty"` // the ID is only an idempotency key, and is free again when the task expires
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_farm_proto_msgTypes[8]
+	mi := &file_farm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3088,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[8]
+	mi := &file_farm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3101,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{8}
+	return file_farm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Submit) GetId() string {
@@ -3280,6 +3384,13 @@ func (x *Submit) GetLeftovers() Leftovers {
 	return Leftovers_LEFTOVERS_UNSTATED
 }
 
+func (x *Submit) GetNoReceipt() bool {
+	if x != nil {
+		return x.NoReceipt
+	}
+	return false
+}
+
 // RetryTask makes a failed or cancelled task run again.
 type RetryTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3291,7 +3402,7 @@ type RetryTask struct {
 
 func (x *RetryTask) Reset() {
 	*x = RetryTask{}
-	mi := &file_farm_proto_msgTypes[9]
+	mi := &file_farm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3414,7 @@ func (x *RetryTask) String() string {
 func (*RetryTask) ProtoMessage() {}
 
 func (x *RetryTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[9]
+	mi := &file_farm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3427,7 @@ func (x *RetryTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTask.ProtoReflect.Descriptor instead.
 func (*RetryTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{9}
+	return file_farm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RetryTask) GetId() string {
@@ -3343,7 +3454,7 @@ type DropTask struct {
 
 func (x *DropTask) Reset() {
 	*x = DropTask{}
-	mi := &file_farm_proto_msgTypes[10]
+	mi := &file_farm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3355,7 +3466,7 @@ func (x *DropTask) String() string {
 func (*DropTask) ProtoMessage() {}
 
 func (x *DropTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[10]
+	mi := &file_farm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3368,7 +3479,7 @@ func (x *DropTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropTask.ProtoReflect.Descriptor instead.
 func (*DropTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{10}
+	return file_farm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DropTask) GetId() string {
@@ -3390,7 +3501,7 @@ type ChangeTasks struct {
 
 func (x *ChangeTasks) Reset() {
 	*x = ChangeTasks{}
-	mi := &file_farm_proto_msgTypes[11]
+	mi := &file_farm_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3513,7 @@ func (x *ChangeTasks) String() string {
 func (*ChangeTasks) ProtoMessage() {}
 
 func (x *ChangeTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[11]
+	mi := &file_farm_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3526,7 @@ func (x *ChangeTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTasks.ProtoReflect.Descriptor instead.
 func (*ChangeTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{11}
+	return file_farm_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangeTasks) GetChange() string {
@@ -3449,7 +3560,7 @@ type Refusals struct {
 
 func (x *Refusals) Reset() {
 	*x = Refusals{}
-	mi := &file_farm_proto_msgTypes[12]
+	mi := &file_farm_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3572,7 @@ func (x *Refusals) String() string {
 func (*Refusals) ProtoMessage() {}
 
 func (x *Refusals) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[12]
+	mi := &file_farm_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3585,7 @@ func (x *Refusals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusals.ProtoReflect.Descriptor instead.
 func (*Refusals) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{12}
+	return file_farm_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Refusals) GetRefusals() []*Refusal {
@@ -3494,7 +3605,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_farm_proto_msgTypes[13]
+	mi := &file_farm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3617,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[13]
+	mi := &file_farm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3630,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{13}
+	return file_farm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Refusal) GetIndex() uint32 {
@@ -3561,7 +3672,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_farm_proto_msgTypes[14]
+	mi := &file_farm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3684,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[14]
+	mi := &file_farm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3697,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{14}
+	return file_farm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Schedule) GetName() string {
@@ -3710,7 +3821,7 @@ type ScheduleList struct {
 
 func (x *ScheduleList) Reset() {
 	*x = ScheduleList{}
-	mi := &file_farm_proto_msgTypes[15]
+	mi := &file_farm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3833,7 @@ func (x *ScheduleList) String() string {
 func (*ScheduleList) ProtoMessage() {}
 
 func (x *ScheduleList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[15]
+	mi := &file_farm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3846,7 @@ func (x *ScheduleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleList.ProtoReflect.Descriptor instead.
 func (*ScheduleList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{15}
+	return file_farm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ScheduleList) GetSchedules() []*Schedule {
@@ -3756,7 +3867,7 @@ type PutSchedule struct {
 
 func (x *PutSchedule) Reset() {
 	*x = PutSchedule{}
-	mi := &file_farm_proto_msgTypes[16]
+	mi := &file_farm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3879,7 @@ func (x *PutSchedule) String() string {
 func (*PutSchedule) ProtoMessage() {}
 
 func (x *PutSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[16]
+	mi := &file_farm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3892,7 @@ func (x *PutSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSchedule.ProtoReflect.Descriptor instead.
 func (*PutSchedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{16}
+	return file_farm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PutSchedule) GetSchedule() *Schedule {
@@ -3807,7 +3918,7 @@ type GetSchedule struct {
 
 func (x *GetSchedule) Reset() {
 	*x = GetSchedule{}
-	mi := &file_farm_proto_msgTypes[17]
+	mi := &file_farm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3930,7 @@ func (x *GetSchedule) String() string {
 func (*GetSchedule) ProtoMessage() {}
 
 func (x *GetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[17]
+	mi := &file_farm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3943,7 @@ func (x *GetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSchedule.ProtoReflect.Descriptor instead.
 func (*GetSchedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{17}
+	return file_farm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetSchedule) GetName() string {
@@ -3851,7 +3962,7 @@ type ListSchedules struct {
 
 func (x *ListSchedules) Reset() {
 	*x = ListSchedules{}
-	mi := &file_farm_proto_msgTypes[18]
+	mi := &file_farm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +3974,7 @@ func (x *ListSchedules) String() string {
 func (*ListSchedules) ProtoMessage() {}
 
 func (x *ListSchedules) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[18]
+	mi := &file_farm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +3987,7 @@ func (x *ListSchedules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedules.ProtoReflect.Descriptor instead.
 func (*ListSchedules) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{18}
+	return file_farm_proto_rawDescGZIP(), []int{19}
 }
 
 type ChangeSchedule struct {
@@ -3890,7 +4001,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_farm_proto_msgTypes[19]
+	mi := &file_farm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +4013,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[19]
+	mi := &file_farm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +4026,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{19}
+	return file_farm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeSchedule) GetName() string {
@@ -3966,7 +4077,7 @@ type Deployment struct {
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_farm_proto_msgTypes[20]
+	mi := &file_farm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3978,7 +4089,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[20]
+	mi := &file_farm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3991,7 +4102,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{20}
+	return file_farm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Deployment) GetPattern() string {
@@ -4114,7 +4225,7 @@ type Signature struct {
 
 func (x *Signature) Reset() {
 	*x = Signature{}
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4237,7 @@ func (x *Signature) String() string {
 func (*Signature) ProtoMessage() {}
 
 func (x *Signature) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4250,7 @@ func (x *Signature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signature.ProtoReflect.Descriptor instead.
 func (*Signature) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{21}
+	return file_farm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Signature) GetMethod() string {
@@ -4200,7 +4311,7 @@ type ReadObject struct {
 
 func (x *ReadObject) Reset() {
 	*x = ReadObject{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4212,7 +4323,7 @@ func (x *ReadObject) String() string {
 func (*ReadObject) ProtoMessage() {}
 
 func (x *ReadObject) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4225,7 +4336,7 @@ func (x *ReadObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadObject.ProtoReflect.Descriptor instead.
 func (*ReadObject) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadObject) GetNamespace() string {
@@ -4281,7 +4392,7 @@ type ListMethods struct {
 
 func (x *ListMethods) Reset() {
 	*x = ListMethods{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4404,7 @@ func (x *ListMethods) String() string {
 func (*ListMethods) ProtoMessage() {}
 
 func (x *ListMethods) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4417,7 @@ func (x *ListMethods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMethods.ProtoReflect.Descriptor instead.
 func (*ListMethods) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListMethods) GetNamespace() string {
@@ -4325,7 +4436,7 @@ type DeploymentList struct {
 
 func (x *DeploymentList) Reset() {
 	*x = DeploymentList{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4448,7 @@ func (x *DeploymentList) String() string {
 func (*DeploymentList) ProtoMessage() {}
 
 func (x *DeploymentList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4461,7 @@ func (x *DeploymentList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
 func (*DeploymentList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeploymentList) GetDeployments() []*Deployment {
@@ -4378,7 +4489,7 @@ type Deploy struct {
 
 func (x *Deploy) Reset() {
 	*x = Deploy{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4501,7 @@ func (x *Deploy) String() string {
 func (*Deploy) ProtoMessage() {}
 
 func (x *Deploy) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4403,7 +4514,7 @@ func (x *Deploy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
 func (*Deploy) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Deploy) GetDeployment() *Deployment {
@@ -4457,7 +4568,7 @@ type ListDeployments struct {
 
 func (x *ListDeployments) Reset() {
 	*x = ListDeployments{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4580,7 @@ func (x *ListDeployments) String() string {
 func (*ListDeployments) ProtoMessage() {}
 
 func (x *ListDeployments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4593,7 @@ func (x *ListDeployments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
 func (*ListDeployments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 type GetDeployment struct {
@@ -4495,7 +4606,7 @@ type GetDeployment struct {
 
 func (x *GetDeployment) Reset() {
 	*x = GetDeployment{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4507,7 +4618,7 @@ func (x *GetDeployment) String() string {
 func (*GetDeployment) ProtoMessage() {}
 
 func (x *GetDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4520,7 +4631,7 @@ func (x *GetDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
 func (*GetDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetDeployment) GetPattern() string {
@@ -4548,7 +4659,7 @@ type RemoveDeployment struct {
 
 func (x *RemoveDeployment) Reset() {
 	*x = RemoveDeployment{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4560,7 +4671,7 @@ func (x *RemoveDeployment) String() string {
 func (*RemoveDeployment) ProtoMessage() {}
 
 func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4573,7 +4684,7 @@ func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
 func (*RemoveDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveDeployment) GetPattern() string {
@@ -4605,7 +4716,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4728,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4741,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Unique) GetKey() string {
@@ -4664,7 +4775,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4787,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4800,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListQueues) GetName() string {
@@ -4714,7 +4825,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4726,7 +4837,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4739,7 +4850,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetQueue) GetName() string {
@@ -4796,7 +4907,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4808,7 +4919,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4821,7 +4932,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -4854,7 +4965,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4866,7 +4977,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4879,7 +4990,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -4911,7 +5022,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4923,7 +5034,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4936,7 +5047,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Queue) GetName() string {
@@ -5048,7 +5159,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5060,7 +5171,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5073,7 +5184,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -5107,7 +5218,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5119,7 +5230,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5132,7 +5243,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Wait) GetId() string {
@@ -5158,7 +5269,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5170,7 +5281,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5183,7 +5294,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Cancel) GetId() string {
@@ -5204,7 +5315,7 @@ type Hear struct {
 
 func (x *Hear) Reset() {
 	*x = Hear{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5216,7 +5327,7 @@ func (x *Hear) String() string {
 func (*Hear) ProtoMessage() {}
 
 func (x *Hear) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5229,7 +5340,7 @@ func (x *Hear) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hear.ProtoReflect.Descriptor instead.
 func (*Hear) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Hear) GetId() string {
@@ -5256,7 +5367,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5268,7 +5379,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5281,7 +5392,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Detach) GetId() string {
@@ -5302,7 +5413,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5425,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5438,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetTask) GetId() string {
@@ -5370,7 +5481,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5382,7 +5493,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5395,7 +5506,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -5486,7 +5597,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5498,7 +5609,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5511,7 +5622,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -5559,13 +5670,14 @@ type SetKey struct {
 	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty
 	// The change waits until this Commit with rendezvous has succeeded. The answer is its task, as soon as the farm has that.
 	Rendezvous    string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
+	Name          string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5689,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5702,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetKey) GetId() string {
@@ -5691,6 +5803,13 @@ func (x *SetKey) GetRendezvous() string {
 	return ""
 }
 
+func (x *SetKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type DeleteKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5703,7 +5822,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5834,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5847,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5770,7 +5889,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +5901,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +5914,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5822,16 +5941,18 @@ func (x *ListNamespaces) GetLimit() uint32 {
 type GetNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Items         bool                   `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`                               // include the stored items, which a client needs to check a cell
-	WholeRound    bool                   `protobuf:"varint,130,opt,name=whole_round,json=wholeRound,proto3" json:"whole_round,omitempty"` // a member of a running loop has its content after a whole round, as for a variable
-	At            uint64                 `protobuf:"varint,131,opt,name=at,proto3" json:"at,omitempty"`                                   // as in ReadVariables, but it applies in any case
+	Items         bool                   `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`                                    // include the stored items, which a client needs to check a cell
+	WholeRound    bool                   `protobuf:"varint,130,opt,name=whole_round,json=wholeRound,proto3" json:"whole_round,omitempty"`      // a member of a running loop has its content after a whole round, as for a variable
+	At            uint64                 `protobuf:"varint,131,opt,name=at,proto3" json:"at,omitempty"`                                        // as in ReadVariables, but it applies in any case
+	Receipts      bool                   `protobuf:"varint,156,opt,name=receipts,proto3" json:"receipts,omitempty"`                            // with items and without at: include the first page of the receipts
+	ReceiptsPage  []byte                 `protobuf:"bytes,157,opt,name=receipts_page,json=receiptsPage,proto3" json:"receipts_page,omitempty"` // a Namespace.next_receipts_page; the answer has only that page, or is CONFLICT if the namespace is gone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5843,7 +5964,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5856,7 +5977,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -5887,6 +6008,20 @@ func (x *GetNamespace) GetAt() uint64 {
 	return 0
 }
 
+func (x *GetNamespace) GetReceipts() bool {
+	if x != nil {
+		return x.Receipts
+	}
+	return false
+}
+
+func (x *GetNamespace) GetReceiptsPage() []byte {
+	if x != nil {
+		return x.ReceiptsPage
+	}
+	return nil
+}
+
 type DropNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5898,7 +6033,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5910,7 +6045,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5923,7 +6058,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5950,13 +6085,14 @@ func (x *DropNamespace) GetCancel() bool {
 type GetHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Receipt       string                 `protobuf:"bytes,20,opt,name=receipt,proto3" json:"receipt,omitempty"` // ID of a task, step or loop, or ID=VARIABLE for a set; see History.ran_at
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5968,7 +6104,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5981,12 +6117,19 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetHistory) GetNamespace() string {
 	if x != nil {
 		return x.Namespace
+	}
+	return ""
+}
+
+func (x *GetHistory) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
 	}
 	return ""
 }
@@ -6006,7 +6149,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6018,7 +6161,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6031,7 +6174,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -6082,7 +6225,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6237,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6250,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -6134,18 +6277,20 @@ func (x *ForkNamespace) GetFrom() string {
 // ImportNamespace creates a namespace from exported items. It fails if the namespace already
 // exists.
 type ImportNamespace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Items         []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`   // their versions are ignored
-	Timers        []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit; needs feature level 12
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Items     []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`   // their versions are ignored
+	Timers    []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit; needs feature level 12
+	// The pages of Namespace.receipts, in chunks of less than 128 KiB. A farm that keeps no receipts yet ignores them.
+	Receipts      *Manifest `protobuf:"bytes,32,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6157,7 +6302,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6170,7 +6315,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -6201,6 +6346,13 @@ func (x *ImportNamespace) GetTimers() []*RestoredTimer {
 	return nil
 }
 
+func (x *ImportNamespace) GetReceipts() *Manifest {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
 // RestoredTimer is a timer, or a waiting message of a namespace to itself, from a backup.
 type RestoredTimer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6215,7 +6367,7 @@ type RestoredTimer struct {
 
 func (x *RestoredTimer) Reset() {
 	*x = RestoredTimer{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6227,7 +6379,7 @@ func (x *RestoredTimer) String() string {
 func (*RestoredTimer) ProtoMessage() {}
 
 func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6240,7 +6392,7 @@ func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredTimer.ProtoReflect.Descriptor instead.
 func (*RestoredTimer) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RestoredTimer) GetTask() *Submit {
@@ -6291,7 +6443,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6455,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6468,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -6358,7 +6510,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6370,7 +6522,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6383,7 +6535,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -6415,7 +6567,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6579,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6592,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Finding) GetCode() string {
@@ -6496,7 +6648,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6508,7 +6660,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6521,7 +6673,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6581,7 +6733,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6593,7 +6745,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6606,7 +6758,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6770,7 +6922,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6782,7 +6934,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6795,7 +6947,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6845,7 +6997,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6857,7 +7009,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6870,7 +7022,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FileID) GetPath() string {
@@ -6905,7 +7057,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6917,7 +7069,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6930,7 +7082,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SealJob) GetId() string {
@@ -6965,7 +7117,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6977,7 +7129,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6990,7 +7142,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetJob) GetId() string {
@@ -7033,7 +7185,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7197,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7210,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LimitJob) GetId() string {
@@ -7114,7 +7266,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7126,7 +7278,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7139,7 +7291,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CancelJob) GetId() string {
@@ -7168,7 +7320,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7180,7 +7332,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7193,7 +7345,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7228,7 +7380,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7240,7 +7392,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7253,7 +7405,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7317,7 +7469,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7329,7 +7481,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7342,7 +7494,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7378,7 +7530,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7390,7 +7542,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7403,7 +7555,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7432,7 +7584,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7444,7 +7596,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7457,7 +7609,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7491,7 +7643,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7503,7 +7655,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7516,7 +7668,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7544,7 +7696,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7556,7 +7708,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7569,7 +7721,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7597,7 +7749,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7609,7 +7761,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7622,7 +7774,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7675,11 +7827,16 @@ type Task struct {
 	Whole *Manifest `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
-	LargeResult       *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress          *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                                              // last progress of the running attempt
-	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
-	Source            string        `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                                                 // why the task exists, such as client, schedule, timer or reply
-	UnusedStart       int64         `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"`                   // the start time of a task that has ended without an attempt
+	LargeResult *Manifest `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
+	Progress    *Progress `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                            // last progress of the running attempt
+	Parent      string    `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                // task that submitted this one; empty if a client did
+	Source      string    `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                               // why the task exists, such as client, schedule, timer or reply
+	UnusedStart int64     `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"` // the start time of a task that has ended without an attempt
+	// Unless it is 0, the task stands for the receipt of an earlier one, which has succeeded at this time. For a set, that is any
+	// earlier one. Of its result, the task has at most a small value and output.
+	RanAt             int64         `protobuf:"varint,2600,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`
+	ResultGone        bool          `protobuf:"varint,2601,opt,name=result_gone,json=resultGone,proto3" json:"result_gone,omitempty"`                     // with ran_at: the value and the output were too large for the receipt
+	FilesGone         bool          `protobuf:"varint,2602,opt,name=files_gone,json=filesGone,proto3" json:"files_gone,omitempty"`                        // with ran_at: the earlier task has created files
 	SentUnordered     bool          `protobuf:"varint,2300,opt,name=sent_unordered,json=sentUnordered,proto3" json:"sent_unordered,omitempty"`            // it has sent a message that no recorded step keeps behind its parts
 	SentNothing       bool          `protobuf:"varint,149,opt,name=sent_nothing,json=sentNothing,proto3" json:"sent_nothing,omitempty"`                   // it has succeeded without a message; only set for a client that was waiting at its end
 	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
@@ -7734,7 +7891,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7746,7 +7903,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7759,7 +7916,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Task) GetId() string {
@@ -8040,6 +8197,27 @@ func (x *Task) GetUnusedStart() int64 {
 		return x.UnusedStart
 	}
 	return 0
+}
+
+func (x *Task) GetRanAt() int64 {
+	if x != nil {
+		return x.RanAt
+	}
+	return 0
+}
+
+func (x *Task) GetResultGone() bool {
+	if x != nil {
+		return x.ResultGone
+	}
+	return false
+}
+
+func (x *Task) GetFilesGone() bool {
+	if x != nil {
+		return x.FilesGone
+	}
+	return false
 }
 
 func (x *Task) GetSentUnordered() bool {
@@ -8350,7 +8528,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8362,7 +8540,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8375,7 +8553,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8433,7 +8611,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8445,7 +8623,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8458,7 +8636,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8531,7 +8709,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8543,7 +8721,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8556,7 +8734,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8768,7 +8946,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8780,7 +8958,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8793,7 +8971,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -8835,7 +9013,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8847,7 +9025,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8860,7 +9038,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8888,7 +9066,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8900,7 +9078,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8913,7 +9091,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8951,7 +9129,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8963,7 +9141,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8976,7 +9154,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Failure) GetTask() string {
@@ -9037,7 +9215,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +9227,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +9240,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -9118,7 +9296,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9130,7 +9308,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9143,7 +9321,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -9183,7 +9361,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9195,7 +9373,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9208,7 +9386,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9299,7 +9477,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9311,7 +9489,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9324,7 +9502,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9359,7 +9537,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9371,7 +9549,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9384,7 +9562,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9460,7 +9638,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9472,7 +9650,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9485,7 +9663,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9505,7 +9683,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9517,7 +9695,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9530,7 +9708,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9561,7 +9739,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9573,7 +9751,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9586,7 +9764,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9639,7 +9817,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9651,7 +9829,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9664,7 +9842,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 type Overview struct {
@@ -9694,7 +9872,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9706,7 +9884,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9719,7 +9897,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -9869,7 +10047,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9881,7 +10059,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9894,7 +10072,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -10002,7 +10180,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10014,7 +10192,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10027,7 +10205,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -10089,7 +10267,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10101,7 +10279,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10114,7 +10292,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -10195,7 +10373,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10207,7 +10385,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10220,7 +10398,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10277,7 +10455,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10289,7 +10467,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10302,7 +10480,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10354,7 +10532,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10366,7 +10544,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10379,7 +10557,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10482,7 +10660,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10494,7 +10672,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10507,7 +10685,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10529,7 +10707,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10541,7 +10719,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10554,7 +10732,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10594,7 +10772,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10606,7 +10784,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10619,7 +10797,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10638,7 +10816,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10650,7 +10828,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10663,7 +10841,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10685,7 +10863,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +10875,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +10888,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10752,7 +10930,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10764,7 +10942,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10777,7 +10955,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ItemChange) GetName() string {
@@ -10819,7 +10997,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10831,7 +11009,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10844,7 +11022,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -10901,7 +11079,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10913,7 +11091,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10926,7 +11104,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10995,7 +11173,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11007,7 +11185,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11020,7 +11198,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -11038,27 +11216,29 @@ func (x *NamespaceList) GetMore() bool {
 }
 
 type Namespace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Worker        string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
-	Items         uint64                 `protobuf:"varint,5,opt,name=items,proto3" json:"items,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Queue         uint64                 `protobuf:"varint,7,opt,name=queue,proto3" json:"queue,omitempty"`
-	Created       int64                  `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`
-	Changed       int64                  `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`
-	Variables     []*VariableInfo        `protobuf:"bytes,10,rep,name=variables,proto3" json:"variables,omitempty"`
-	Declarations  []*Declaration         `protobuf:"bytes,11,rep,name=declarations,proto3" json:"declarations,omitempty"`
-	Stored        []*Item                `protobuf:"bytes,12,rep,name=stored,proto3" json:"stored,omitempty"`
-	Engine        string                 `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version          uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Epoch            uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Worker           string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
+	Items            uint64                 `protobuf:"varint,5,opt,name=items,proto3" json:"items,omitempty"`
+	Bytes            uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Queue            uint64                 `protobuf:"varint,7,opt,name=queue,proto3" json:"queue,omitempty"`
+	Created          int64                  `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`
+	Changed          int64                  `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`
+	Variables        []*VariableInfo        `protobuf:"bytes,10,rep,name=variables,proto3" json:"variables,omitempty"`
+	Declarations     []*Declaration         `protobuf:"bytes,11,rep,name=declarations,proto3" json:"declarations,omitempty"`
+	Stored           []*Item                `protobuf:"bytes,12,rep,name=stored,proto3" json:"stored,omitempty"`
+	Engine           string                 `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`                                               // as in Work
+	Receipts         []byte                 `protobuf:"bytes,85,opt,name=receipts,proto3" json:"receipts,omitempty"`                                           // one page; all pages are joined in their order
+	NextReceiptsPage []byte                 `protobuf:"bytes,86,opt,name=next_receipts_page,json=nextReceiptsPage,proto3" json:"next_receipts_page,omitempty"` // empty after the last one
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11070,7 +11250,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11083,7 +11263,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Namespace) GetName() string {
@@ -11177,19 +11357,34 @@ func (x *Namespace) GetEngine() string {
 	return ""
 }
 
+func (x *Namespace) GetReceipts() []byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
+func (x *Namespace) GetNextReceiptsPage() []byte {
+	if x != nil {
+		return x.NextReceiptsPage
+	}
+	return nil
+}
+
 // History contains the versions that the farm keeps, the newest first.
 type History struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
-	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`  // a task runs in the namespace, or waits for its turn
-	Loops         []string               `protobuf:"bytes,2520,rep,name=loops,proto3" json:"loops,omitempty"` // the last loops with the namespace in their group, the oldest first
+	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`                                        // a task runs in the namespace, or waits for its turn
+	RanAt         int64                  `protobuf:"varint,2539,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`                         // when the work of GetHistory.receipt has taken effect in the namespace; 0 if it has no receipt there
+	KeepsReceipts bool                   `protobuf:"varint,2561,opt,name=keeps_receipts,json=keepsReceipts,proto3" json:"keeps_receipts,omitempty"` // false below feature level 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11201,7 +11396,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11214,7 +11409,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11231,11 +11426,18 @@ func (x *History) GetBusy() bool {
 	return false
 }
 
-func (x *History) GetLoops() []string {
+func (x *History) GetRanAt() int64 {
 	if x != nil {
-		return x.Loops
+		return x.RanAt
 	}
-	return nil
+	return 0
+}
+
+func (x *History) GetKeepsReceipts() bool {
+	if x != nil {
+		return x.KeepsReceipts
+	}
+	return false
 }
 
 type Version struct {
@@ -11252,7 +11454,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11264,7 +11466,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11277,7 +11479,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11338,7 +11540,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11350,7 +11552,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11363,7 +11565,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11425,7 +11627,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11437,7 +11639,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11450,7 +11652,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -11535,7 +11737,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11547,7 +11749,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11560,7 +11762,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11602,7 +11804,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11614,7 +11816,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11627,7 +11829,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Declaration) GetName() string {
@@ -11716,7 +11918,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11728,7 +11930,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11741,7 +11943,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Job) GetId() string {
@@ -12129,7 +12331,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12141,7 +12343,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12154,7 +12356,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12213,7 +12415,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12225,7 +12427,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12238,7 +12440,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12342,7 +12544,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12354,7 +12556,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12367,7 +12569,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12436,7 +12638,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12448,7 +12650,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12461,7 +12663,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -12481,7 +12683,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12493,7 +12695,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12506,7 +12708,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -12553,7 +12755,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12565,7 +12767,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12578,7 +12780,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Status) GetLeader() string {
@@ -12741,7 +12943,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12753,7 +12955,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12766,7 +12968,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -12807,7 +13009,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12819,7 +13021,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12832,7 +13034,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -12861,7 +13063,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12873,7 +13075,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12886,7 +13088,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -12925,7 +13127,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12937,7 +13139,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12950,7 +13152,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Problem) GetKind() string {
@@ -13007,7 +13209,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13019,7 +13221,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13032,7 +13234,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -13073,7 +13275,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13085,7 +13287,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13098,7 +13300,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -13117,7 +13319,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13129,7 +13331,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13142,7 +13344,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 type NodeInfo struct {
@@ -13190,7 +13392,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +13404,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +13417,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13463,7 +13665,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13475,7 +13677,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13488,7 +13690,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13540,7 +13742,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13552,7 +13754,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13565,7 +13767,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13618,7 +13820,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13630,7 +13832,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13643,7 +13845,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 type FenceRequest struct {
@@ -13655,7 +13857,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13667,7 +13869,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13680,7 +13882,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13699,7 +13901,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13711,7 +13913,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13724,7 +13926,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13742,7 +13944,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13754,7 +13956,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13767,7 +13969,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 type TidyReply struct {
@@ -13778,7 +13980,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13790,7 +13992,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13803,7 +14005,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -13818,7 +14020,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13830,7 +14032,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13843,7 +14045,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13888,7 +14090,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13900,7 +14102,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13913,7 +14115,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -14049,7 +14251,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14061,7 +14263,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14074,7 +14276,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SetAside) GetWork() string {
@@ -14123,7 +14325,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14135,7 +14337,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14148,7 +14350,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -14187,7 +14389,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14199,7 +14401,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14212,7 +14414,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14299,7 +14501,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14311,7 +14513,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14324,7 +14526,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Output) GetTask() string {
@@ -14375,7 +14577,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14387,7 +14589,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14400,7 +14602,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Progress) GetTask() string {
@@ -14463,7 +14665,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14475,7 +14677,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14488,7 +14690,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14608,7 +14810,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14620,7 +14822,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14633,7 +14835,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -14661,7 +14863,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14673,7 +14875,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14686,7 +14888,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -14725,7 +14927,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14737,7 +14939,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14750,7 +14952,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14838,7 +15040,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14850,7 +15052,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14863,7 +15065,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14920,7 +15122,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14932,7 +15134,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14945,7 +15147,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14981,7 +15183,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14993,7 +15195,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15006,7 +15208,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -15039,7 +15241,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15051,7 +15253,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15064,7 +15266,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -15106,7 +15308,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15118,7 +15320,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15131,7 +15333,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15272,7 +15474,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15284,7 +15486,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15297,7 +15499,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15332,7 +15534,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15344,7 +15546,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15357,7 +15559,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15382,7 +15584,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15394,7 +15596,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15407,7 +15609,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 type Location struct {
@@ -15423,7 +15625,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15435,7 +15637,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15448,7 +15650,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Location) GetCluster() string {
@@ -15496,7 +15698,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15508,7 +15710,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15521,7 +15723,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15545,7 +15747,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15557,7 +15759,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15570,7 +15772,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15648,7 +15850,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15660,7 +15862,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15673,7 +15875,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Complete) GetTask() string {
@@ -15922,7 +16124,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15934,7 +16136,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15947,7 +16149,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -16004,7 +16206,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16016,7 +16218,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16029,7 +16231,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Item) GetKey() string {
@@ -16071,7 +16273,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16083,7 +16285,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16096,7 +16298,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -16130,7 +16332,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16142,7 +16344,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16155,7 +16357,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -16204,7 +16406,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16216,7 +16418,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16229,7 +16431,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Executable) GetArch() string {
@@ -16257,7 +16459,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16269,7 +16471,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16282,7 +16484,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16317,7 +16519,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16329,7 +16531,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16342,7 +16544,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16378,7 +16580,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16390,7 +16592,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16403,7 +16605,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16444,7 +16646,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16456,7 +16658,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16469,7 +16671,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16497,7 +16699,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16509,7 +16711,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16522,7 +16724,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16558,7 +16760,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16570,7 +16772,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16583,7 +16785,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16624,7 +16826,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16636,7 +16838,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16649,7 +16851,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16683,7 +16885,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16695,7 +16897,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16708,7 +16910,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16931,7 +17133,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16943,7 +17145,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16956,7 +17158,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -17061,7 +17263,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17073,7 +17275,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17086,7 +17288,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Assign) GetTask() string {
@@ -17515,7 +17717,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17527,7 +17729,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17540,7 +17742,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17649,7 +17851,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17661,7 +17863,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17674,7 +17876,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Dependency) GetTask() string {
@@ -17731,7 +17933,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17743,7 +17945,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17756,7 +17958,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -17791,7 +17993,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17803,7 +18005,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17816,7 +18018,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *TimerChange) GetName() string {
@@ -17845,7 +18047,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17857,7 +18059,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17870,7 +18072,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17901,7 +18103,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17913,7 +18115,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17926,7 +18128,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17966,7 +18168,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17978,7 +18180,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17991,7 +18193,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18040,7 +18242,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18052,7 +18254,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18065,7 +18267,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18094,7 +18296,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18106,7 +18308,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18119,7 +18321,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18155,7 +18357,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18167,7 +18369,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18180,7 +18382,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18217,7 +18419,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18229,7 +18431,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18242,7 +18444,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18290,7 +18492,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18302,7 +18504,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18315,7 +18517,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Commit) GetId() string {
@@ -18364,7 +18566,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18376,7 +18578,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18389,7 +18591,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -18441,7 +18643,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18453,7 +18655,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18466,7 +18668,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18515,7 +18717,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18527,7 +18729,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18540,7 +18742,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18568,7 +18770,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18580,7 +18782,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18593,7 +18795,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18626,7 +18828,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18638,7 +18840,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18651,7 +18853,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18710,7 +18912,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18722,7 +18924,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18735,7 +18937,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18789,7 +18991,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18801,7 +19003,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18814,7 +19016,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 type StoreLoopsRequest struct {
@@ -18825,7 +19027,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18837,7 +19039,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18850,7 +19052,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 type StoreLoopsReply struct {
@@ -18863,7 +19065,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18875,7 +19077,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18888,7 +19090,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -18914,7 +19116,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18926,7 +19128,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18939,7 +19141,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18960,7 +19162,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18972,7 +19174,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18985,7 +19187,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19017,7 +19219,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19029,7 +19231,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19042,7 +19244,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 type TrustReply struct {
@@ -19054,7 +19256,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19066,7 +19268,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19079,7 +19281,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19103,7 +19305,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19115,7 +19317,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19128,7 +19330,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Security) GetMode() string {
@@ -19181,7 +19383,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19193,7 +19395,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19206,7 +19408,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Token) GetId() string {
@@ -19312,7 +19514,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19324,7 +19526,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19337,7 +19539,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -19371,7 +19573,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19383,7 +19585,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19396,7 +19598,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -19415,7 +19617,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19427,7 +19629,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19440,7 +19642,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -19459,7 +19661,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19471,7 +19673,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19484,7 +19686,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19505,7 +19707,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19517,7 +19719,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19530,7 +19732,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19557,7 +19759,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19569,7 +19771,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19582,7 +19784,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19602,7 +19804,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19614,7 +19816,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19627,7 +19829,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19646,7 +19848,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19658,7 +19860,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19671,7 +19873,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19695,7 +19897,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19707,7 +19909,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19720,7 +19922,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19775,7 +19977,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19787,7 +19989,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19800,7 +20002,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -19819,7 +20021,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19831,7 +20033,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19844,7 +20046,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19857,7 +20059,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19869,7 +20071,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19882,7 +20084,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19904,7 +20106,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19916,7 +20118,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19929,7 +20131,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19962,7 +20164,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19974,7 +20176,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19987,7 +20189,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20000,7 +20202,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20012,7 +20214,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20025,7 +20227,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20053,7 +20255,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20065,7 +20267,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20078,7 +20280,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20153,7 +20355,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20165,7 +20367,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20178,7 +20380,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20227,7 +20429,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20239,7 +20441,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20252,7 +20454,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *GetStep) GetId() string {
@@ -20293,7 +20495,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20305,7 +20507,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20318,7 +20520,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -20399,7 +20601,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20411,7 +20613,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20424,7 +20626,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20537,7 +20739,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20549,7 +20751,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20562,7 +20764,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20606,7 +20808,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20618,7 +20820,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20631,7 +20833,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20672,7 +20874,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20684,7 +20886,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20697,7 +20899,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20758,22 +20960,17 @@ type Step struct {
 	Succeeded     []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the part of a plain step has succeeded
 	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the part
 	Changed       []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
-	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
 	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
 	Failed        []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // parts and messages, as in MessageList; at most one of a plain step
-	Overwrites    string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
 	Repaired      bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
-	Changes       string            `protobuf:"bytes,42,opt,name=changes,proto3" json:"changes,omitempty"`                                                                                // like overwrites, but also with the variables that the loop has not changed itself
-	SetupRepeated bool              `protobuf:"varint,43,opt,name=setup_repeated,json=setupRepeated,proto3" json:"setup_repeated,omitempty"`                                              // one of these changes comes from a setup without an ID that has run again
-	Age           int64             `protobuf:"varint,44,opt,name=age,proto3" json:"age,omitempty"`                                                                                       // time since it has begun
-	KnowsSetups   bool              `protobuf:"varint,45,opt,name=knows_setups,json=knowsSetups,proto3" json:"knows_setups,omitempty"`                                                    // the farm can tell a setup from other changes; not for a stored loop of release 0.10 or earlier
+	RanAt         int64             `protobuf:"varint,170,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`                                                                     // when it has taken effect in the first namespace, according to its receipt; 0 without one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20785,7 +20982,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20798,7 +20995,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *Step) GetId() string {
@@ -21102,13 +21299,6 @@ func (x *Step) GetChanged() []uint32 {
 	return nil
 }
 
-func (x *Step) GetReplaced() []uint32 {
-	if x != nil {
-		return x.Replaced
-	}
-	return nil
-}
-
 func (x *Step) GetObstacles() map[uint32]string {
 	if x != nil {
 		return x.Obstacles
@@ -21123,13 +21313,6 @@ func (x *Step) GetFailed() []*Task {
 	return nil
 }
 
-func (x *Step) GetOverwrites() string {
-	if x != nil {
-		return x.Overwrites
-	}
-	return ""
-}
-
 func (x *Step) GetRepaired() bool {
 	if x != nil {
 		return x.Repaired
@@ -21137,32 +21320,11 @@ func (x *Step) GetRepaired() bool {
 	return false
 }
 
-func (x *Step) GetChanges() string {
+func (x *Step) GetRanAt() int64 {
 	if x != nil {
-		return x.Changes
-	}
-	return ""
-}
-
-func (x *Step) GetSetupRepeated() bool {
-	if x != nil {
-		return x.SetupRepeated
-	}
-	return false
-}
-
-func (x *Step) GetAge() int64 {
-	if x != nil {
-		return x.Age
+		return x.RanAt
 	}
 	return 0
-}
-
-func (x *Step) GetKnowsSetups() bool {
-	if x != nil {
-		return x.KnowsSetups
-	}
-	return false
 }
 
 type LoopList struct {
@@ -21177,7 +21339,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21189,7 +21351,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21202,7 +21364,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -21368,11 +21530,20 @@ const file_farm_proto_rawDesc = "" +
 	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityH\x00R\bsecurity\x12-\n" +
 	"\x06tokens\x18\xb5\x01 \x01(\v2\x12.farm.v1.TokenListH\x00R\x06tokens\x12+\n" +
 	"\x05audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.AuditListH\x00R\x05auditB\b\n" +
-	"\x06result\"m\n" +
+	"\x06result\"\x96\x01\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x84\t\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\x12'\n" +
+	"\x06replay\x18\x16 \x01(\v2\x0f.farm.v1.ReplayR\x06replay\"\xbc\x01\n" +
+	"\x06Replay\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04stop\x18\x02 \x03(\tR\x04stop\x12\x16\n" +
+	"\x06remove\x18\x03 \x03(\tR\x06remove\x12\x19\n" +
+	"\bkeeps_id\x18\x04 \x01(\bR\akeepsId\x12#\n" +
+	"\rcancel_timers\x18\x1a \x01(\bR\fcancelTimers\x12\x18\n" +
+	"\amissing\x18\x1b \x03(\tR\amissing\x12\x16\n" +
+	"\x06edited\x18\x1c \x01(\bR\x06edited\"\x84\t\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -21436,7 +21607,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xb5\t\n" +
+	" \x01(\tR\rchangedCommon\"\xd5\t\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21481,7 +21652,9 @@ const file_farm_proto_rawDesc = "" +
 	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x12\x18\n" +
 	"\afollows\x18j \x01(\tR\afollows\x12\x13\n" +
 	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x121\n" +
-	"\tleftovers\x18\xfd\x11 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x1a<\n" +
+	"\tleftovers\x18\xfd\x11 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12\x1e\n" +
+	"\n" +
+	"no_receipt\x18\x8f\x12 \x01(\bR\tnoReceipt\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -21657,7 +21830,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xf7\x02\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\x8c\x03\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21674,7 +21847,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
-	"rendezvous\"l\n" +
+	"rendezvous\x12\x13\n" +
+	"\x04name\x18\xaf\x13 \x01(\tR\x04name\"l\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21685,20 +21859,23 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eListNamespaces\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"k\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xae\x01\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\bR\x05items\x12 \n" +
 	"\vwhole_round\x18\x82\x01 \x01(\bR\n" +
 	"wholeRound\x12\x0f\n" +
-	"\x02at\x18\x83\x01 \x01(\x04R\x02at\"U\n" +
+	"\x02at\x18\x83\x01 \x01(\x04R\x02at\x12\x1b\n" +
+	"\breceipts\x18\x9c\x01 \x01(\bR\breceipts\x12$\n" +
+	"\rreceipts_page\x18\x9d\x01 \x01(\fR\freceiptsPage\"U\n" +
 	"\rDropNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06cancel\x18} \x01(\bR\x06cancel\"*\n" +
+	"\x06cancel\x18} \x01(\bR\x06cancel\"D\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"\x8c\x01\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
+	"\areceipt\x18\x14 \x01(\tR\areceipt\"\x8c\x01\n" +
 	"\x10RestoreNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
@@ -21708,12 +21885,13 @@ const file_farm_proto_rawDesc = "" +
 	"\rForkNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\tR\x04from\"\x94\x01\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"\xc3\x01\n" +
 	"\x0fImportNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12#\n" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\x12.\n" +
-	"\x06timers\x18\a \x03(\v2\x16.farm.v1.RestoredTimerR\x06timers\"\x84\x01\n" +
+	"\x06timers\x18\a \x03(\v2\x16.farm.v1.RestoredTimerR\x06timers\x12-\n" +
+	"\breceipts\x18  \x01(\v2\x11.farm.v1.ManifestR\breceipts\"\x84\x01\n" +
 	"\rRestoredTimer\x12#\n" +
 	"\x04task\x18\x01 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -21839,7 +22017,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb2\x14\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x8c\x15\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21884,7 +22062,12 @@ const file_farm_proto_rawDesc = "" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
 	"\x06parent\x18( \x01(\tR\x06parent\x12\x17\n" +
 	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\"\n" +
-	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12&\n" +
+	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12\x16\n" +
+	"\x06ran_at\x18\xa8\x14 \x01(\x03R\x05ranAt\x12 \n" +
+	"\vresult_gone\x18\xa9\x14 \x01(\bR\n" +
+	"resultGone\x12\x1e\n" +
+	"\n" +
+	"files_gone\x18\xaa\x14 \x01(\bR\tfilesGone\x12&\n" +
 	"\x0esent_unordered\x18\xfc\x11 \x01(\bR\rsentUnordered\x12\"\n" +
 	"\fsent_nothing\x18\x95\x01 \x01(\bR\vsentNothing\x12\x15\n" +
 	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
@@ -22197,7 +22380,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x12.farm.v1.NamespaceR\n" +
 	"namespaces\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\x8b\x03\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xd5\x03\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
@@ -22212,11 +22395,14 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\v2\x15.farm.v1.VariableInfoR\tvariables\x128\n" +
 	"\fdeclarations\x18\v \x03(\v2\x14.farm.v1.DeclarationR\fdeclarations\x12%\n" +
 	"\x06stored\x18\f \x03(\v2\r.farm.v1.ItemR\x06stored\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\"c\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\x12\x1a\n" +
+	"\breceipts\x18U \x01(\fR\breceipts\x12,\n" +
+	"\x12next_receipts_page\x18V \x01(\fR\x10nextReceiptsPage\"\x94\x01\n" +
 	"\aHistory\x12,\n" +
 	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\x12\x13\n" +
-	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x15\n" +
-	"\x05loops\x18\xd8\x13 \x03(\tR\x05loops\"\x9c\x01\n" +
+	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\x12\x16\n" +
+	"\x06ran_at\x18\xeb\x13 \x01(\x03R\x05ranAt\x12&\n" +
+	"\x0ekeeps_receipts\x18\x81\x14 \x01(\bR\rkeepsReceiptsJ\x06\b\xd8\x13\x10\xd9\x13\"\x9c\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04made\x18\x02 \x01(\x03R\x04made\x12\x12\n" +
@@ -23092,7 +23278,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
 	"\tListLoops\x12\x1a\n" +
-	"\bfinished\x18\x01 \x01(\bR\bfinished\"\x9b\r\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\x93\f\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -23144,21 +23330,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x05tasks\x18\x15 \x03(\tR\x05tasks\x12\x1c\n" +
 	"\tsucceeded\x18\x16 \x03(\rR\tsucceeded\x12\x1c\n" +
 	"\tovertaken\x18\x17 \x03(\rR\tovertaken\x12\x18\n" +
-	"\achanged\x18\x18 \x03(\rR\achanged\x12\x1a\n" +
-	"\breplaced\x18\x19 \x03(\rR\breplaced\x12:\n" +
+	"\achanged\x18\x18 \x03(\rR\achanged\x12:\n" +
 	"\tobstacles\x18\x1a \x03(\v2\x1c.farm.v1.Step.ObstaclesEntryR\tobstacles\x12%\n" +
-	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1e\n" +
-	"\n" +
-	"overwrites\x18( \x01(\tR\n" +
-	"overwrites\x12\x1a\n" +
-	"\brepaired\x18) \x01(\bR\brepaired\x12\x18\n" +
-	"\achanges\x18* \x01(\tR\achanges\x12%\n" +
-	"\x0esetup_repeated\x18+ \x01(\bR\rsetupRepeated\x12\x10\n" +
-	"\x03age\x18, \x01(\x03R\x03age\x12!\n" +
-	"\fknows_setups\x18- \x01(\bR\vknowsSetups\x1a<\n" +
+	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1a\n" +
+	"\brepaired\x18) \x01(\bR\brepaired\x12\x16\n" +
+	"\x06ran_at\x18\xaa\x01 \x01(\x03R\x05ranAt\x1a<\n" +
 	"\x0eObstaclesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x19\x10\x1aJ\x04\b(\x10)J\x04\b*\x10.\"Z\n" +
 	"\bLoopList\x12#\n" +
 	"\x05loops\x18\x01 \x03(\v2\r.farm.v1.StepR\x05loops\x12)\n" +
 	"\bfinished\x18\x02 \x03(\v2\r.farm.v1.StepR\bfinished*\x9a\x01\n" +
@@ -23246,7 +23425,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 235)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 236)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23259,614 +23438,617 @@ var file_farm_proto_goTypes = []any{
 	(*Call)(nil),              // 8: farm.v1.Call
 	(*Reply)(nil),             // 9: farm.v1.Reply
 	(*Error)(nil),             // 10: farm.v1.Error
-	(*Work)(nil),              // 11: farm.v1.Work
-	(*NamedFile)(nil),         // 12: farm.v1.NamedFile
-	(*LeftFiles)(nil),         // 13: farm.v1.LeftFiles
-	(*Submit)(nil),            // 14: farm.v1.Submit
-	(*RetryTask)(nil),         // 15: farm.v1.RetryTask
-	(*DropTask)(nil),          // 16: farm.v1.DropTask
-	(*ChangeTasks)(nil),       // 17: farm.v1.ChangeTasks
-	(*Refusals)(nil),          // 18: farm.v1.Refusals
-	(*Refusal)(nil),           // 19: farm.v1.Refusal
-	(*Schedule)(nil),          // 20: farm.v1.Schedule
-	(*ScheduleList)(nil),      // 21: farm.v1.ScheduleList
-	(*PutSchedule)(nil),       // 22: farm.v1.PutSchedule
-	(*GetSchedule)(nil),       // 23: farm.v1.GetSchedule
-	(*ListSchedules)(nil),     // 24: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),    // 25: farm.v1.ChangeSchedule
-	(*Deployment)(nil),        // 26: farm.v1.Deployment
-	(*Signature)(nil),         // 27: farm.v1.Signature
-	(*ReadObject)(nil),        // 28: farm.v1.ReadObject
-	(*ListMethods)(nil),       // 29: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 30: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 31: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 32: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 33: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 34: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 35: farm.v1.Unique
-	(*ListQueues)(nil),        // 36: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 37: farm.v1.SetQueue
-	(*Rate)(nil),              // 38: farm.v1.Rate
-	(*QueueList)(nil),         // 39: farm.v1.QueueList
-	(*Queue)(nil),             // 40: farm.v1.Queue
-	(*QueueKey)(nil),          // 41: farm.v1.QueueKey
-	(*Wait)(nil),              // 42: farm.v1.Wait
-	(*Cancel)(nil),            // 43: farm.v1.Cancel
-	(*Hear)(nil),              // 44: farm.v1.Hear
-	(*Detach)(nil),            // 45: farm.v1.Detach
-	(*GetTask)(nil),           // 46: farm.v1.GetTask
-	(*ListTasks)(nil),         // 47: farm.v1.ListTasks
-	(*GetKey)(nil),            // 48: farm.v1.GetKey
-	(*SetKey)(nil),            // 49: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 50: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 51: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 52: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 53: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 54: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 55: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 56: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 57: farm.v1.ImportNamespace
-	(*RestoredTimer)(nil),     // 58: farm.v1.RestoredTimer
-	(*CheckCode)(nil),         // 59: farm.v1.CheckCode
-	(*Findings)(nil),          // 60: farm.v1.Findings
-	(*Finding)(nil),           // 61: farm.v1.Finding
-	(*OpenJob)(nil),           // 62: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 63: farm.v1.JobSpec
-	(*Here)(nil),              // 64: farm.v1.Here
-	(*FileID)(nil),            // 65: farm.v1.FileID
-	(*SealJob)(nil),           // 66: farm.v1.SealJob
-	(*GetJob)(nil),            // 67: farm.v1.GetJob
-	(*LimitJob)(nil),          // 68: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 69: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 70: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 71: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 72: farm.v1.JobLimits
-	(*Receipt)(nil),           // 73: farm.v1.Receipt
-	(*ListJobs)(nil),          // 74: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 75: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 76: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 77: farm.v1.StopWorker
-	(*Task)(nil),              // 78: farm.v1.Task
-	(*AttemptLog)(nil),        // 79: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 80: farm.v1.TaskError
-	(*Outcome)(nil),           // 81: farm.v1.Outcome
-	(*SlowStep)(nil),          // 82: farm.v1.SlowStep
-	(*InputError)(nil),        // 83: farm.v1.InputError
-	(*FailureList)(nil),       // 84: farm.v1.FailureList
-	(*Failure)(nil),           // 85: farm.v1.Failure
-	(*TaskList)(nil),          // 86: farm.v1.TaskList
-	(*InputRange)(nil),        // 87: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 88: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 89: farm.v1.GetActivity
-	(*Activity)(nil),          // 90: farm.v1.Activity
-	(*CountCalls)(nil),        // 91: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 92: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 93: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 94: farm.v1.GetOverview
-	(*Overview)(nil),          // 95: farm.v1.Overview
-	(*QueueActivity)(nil),     // 96: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 97: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 98: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 99: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 100: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 101: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 102: farm.v1.GetWork
-	(*TaskWork)(nil),          // 103: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 104: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 105: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 106: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 107: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 108: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 109: farm.v1.Variable
-	(*NamespaceList)(nil),     // 110: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 111: farm.v1.Namespace
-	(*History)(nil),           // 112: farm.v1.History
-	(*Version)(nil),           // 113: farm.v1.Version
-	(*ListMessages)(nil),      // 114: farm.v1.ListMessages
-	(*MessageList)(nil),       // 115: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 116: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 117: farm.v1.Declaration
-	(*Job)(nil),               // 118: farm.v1.Job
-	(*JobWorker)(nil),         // 119: farm.v1.JobWorker
-	(*Straggler)(nil),         // 120: farm.v1.Straggler
-	(*JobWait)(nil),           // 121: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 122: farm.v1.RemoveJob
-	(*JobList)(nil),           // 123: farm.v1.JobList
-	(*Status)(nil),            // 124: farm.v1.Status
-	(*Retention)(nil),         // 125: farm.v1.Retention
-	(*QueueRetention)(nil),    // 126: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 127: farm.v1.Cautions
-	(*Problem)(nil),           // 128: farm.v1.Problem
-	(*LimitUsage)(nil),        // 129: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 130: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 131: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 132: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 133: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 134: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 135: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 136: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 137: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 138: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 139: farm.v1.TidyReply
-	(*Mark)(nil),              // 140: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 141: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 142: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 143: farm.v1.WatchRequest
-	(*Event)(nil),             // 144: farm.v1.Event
-	(*Output)(nil),            // 145: farm.v1.Output
-	(*Progress)(nil),          // 146: farm.v1.Progress
-	(*FromWorker)(nil),        // 147: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 148: farm.v1.WavePiece
-	(*DraftName)(nil),         // 149: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 150: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 151: farm.v1.CheckpointReply
-	(*Use)(nil),               // 152: farm.v1.Use
-	(*SlotShortage)(nil),      // 153: farm.v1.SlotShortage
-	(*Slots)(nil),             // 154: farm.v1.Slots
-	(*Hello)(nil),             // 155: farm.v1.Hello
-	(*Resources)(nil),         // 156: farm.v1.Resources
-	(*Usage)(nil),             // 157: farm.v1.Usage
-	(*LocateRequest)(nil),     // 158: farm.v1.LocateRequest
-	(*Location)(nil),          // 159: farm.v1.Location
-	(*Piece)(nil),             // 160: farm.v1.Piece
-	(*AttemptRef)(nil),        // 161: farm.v1.AttemptRef
-	(*Complete)(nil),          // 162: farm.v1.Complete
-	(*Condition)(nil),         // 163: farm.v1.Condition
-	(*Item)(nil),              // 164: farm.v1.Item
-	(*Manifest)(nil),          // 165: farm.v1.Manifest
-	(*Attachments)(nil),       // 166: farm.v1.Attachments
-	(*Executable)(nil),        // 167: farm.v1.Executable
-	(*OfferParts)(nil),        // 168: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 169: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 170: farm.v1.PutParts
-	(*PartsKept)(nil),         // 171: farm.v1.PartsKept
-	(*GetParts)(nil),          // 172: farm.v1.GetParts
-	(*PartsFound)(nil),        // 173: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 174: farm.v1.ToWorker
-	(*Instruction)(nil),       // 175: farm.v1.Instruction
-	(*Welcome)(nil),           // 176: farm.v1.Welcome
-	(*Assign)(nil),            // 177: farm.v1.Assign
-	(*StepPlace)(nil),         // 178: farm.v1.StepPlace
-	(*Dependency)(nil),        // 179: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 180: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 181: farm.v1.TimerChange
-	(*Misfit)(nil),            // 182: farm.v1.Misfit
-	(*Load)(nil),              // 183: farm.v1.Load
-	(*Shared)(nil),            // 184: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 185: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 186: farm.v1.Stamp
-	(*Access)(nil),            // 187: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 188: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 189: farm.v1.Commit
-	(*ReadVariables)(nil),     // 190: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 191: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 192: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 193: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 194: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 195: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 196: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 197: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 198: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 199: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 200: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 201: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 202: farm.v1.TrustReply
-	(*Security)(nil),          // 203: farm.v1.Security
-	(*Token)(nil),             // 204: farm.v1.Token
-	(*CreateToken)(nil),       // 205: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 206: farm.v1.ListTokens
-	(*TokenList)(nil),         // 207: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 208: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 209: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 210: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 211: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 212: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 213: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 214: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 215: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 216: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 217: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 218: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 219: farm.v1.BackupData
-	(*OpenStep)(nil),          // 220: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 221: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 222: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 223: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 224: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 225: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 226: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 227: farm.v1.ListLoops
-	(*Step)(nil),              // 228: farm.v1.Step
-	(*LoopList)(nil),          // 229: farm.v1.LoopList
-	nil,                       // 230: farm.v1.Work.ArgsEntry
-	nil,                       // 231: farm.v1.Work.FilesEntry
-	nil,                       // 232: farm.v1.Submit.ResourcesEntry
-	nil,                       // 233: farm.v1.JobSpec.FilesEntry
-	nil,                       // 234: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 235: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 236: farm.v1.Overview.TasksEntry
-	nil,                       // 237: farm.v1.TaskWork.FilesEntry
-	nil,                       // 238: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 239: farm.v1.Resources.CountedEntry
-	nil,                       // 240: farm.v1.Step.ObstaclesEntry
+	(*Replay)(nil),            // 11: farm.v1.Replay
+	(*Work)(nil),              // 12: farm.v1.Work
+	(*NamedFile)(nil),         // 13: farm.v1.NamedFile
+	(*LeftFiles)(nil),         // 14: farm.v1.LeftFiles
+	(*Submit)(nil),            // 15: farm.v1.Submit
+	(*RetryTask)(nil),         // 16: farm.v1.RetryTask
+	(*DropTask)(nil),          // 17: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 18: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 19: farm.v1.Refusals
+	(*Refusal)(nil),           // 20: farm.v1.Refusal
+	(*Schedule)(nil),          // 21: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 22: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 23: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 24: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 25: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 26: farm.v1.ChangeSchedule
+	(*Deployment)(nil),        // 27: farm.v1.Deployment
+	(*Signature)(nil),         // 28: farm.v1.Signature
+	(*ReadObject)(nil),        // 29: farm.v1.ReadObject
+	(*ListMethods)(nil),       // 30: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 31: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 32: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 33: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 34: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 35: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 36: farm.v1.Unique
+	(*ListQueues)(nil),        // 37: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 38: farm.v1.SetQueue
+	(*Rate)(nil),              // 39: farm.v1.Rate
+	(*QueueList)(nil),         // 40: farm.v1.QueueList
+	(*Queue)(nil),             // 41: farm.v1.Queue
+	(*QueueKey)(nil),          // 42: farm.v1.QueueKey
+	(*Wait)(nil),              // 43: farm.v1.Wait
+	(*Cancel)(nil),            // 44: farm.v1.Cancel
+	(*Hear)(nil),              // 45: farm.v1.Hear
+	(*Detach)(nil),            // 46: farm.v1.Detach
+	(*GetTask)(nil),           // 47: farm.v1.GetTask
+	(*ListTasks)(nil),         // 48: farm.v1.ListTasks
+	(*GetKey)(nil),            // 49: farm.v1.GetKey
+	(*SetKey)(nil),            // 50: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 51: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 52: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 53: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 54: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 55: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 56: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 57: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 58: farm.v1.ImportNamespace
+	(*RestoredTimer)(nil),     // 59: farm.v1.RestoredTimer
+	(*CheckCode)(nil),         // 60: farm.v1.CheckCode
+	(*Findings)(nil),          // 61: farm.v1.Findings
+	(*Finding)(nil),           // 62: farm.v1.Finding
+	(*OpenJob)(nil),           // 63: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 64: farm.v1.JobSpec
+	(*Here)(nil),              // 65: farm.v1.Here
+	(*FileID)(nil),            // 66: farm.v1.FileID
+	(*SealJob)(nil),           // 67: farm.v1.SealJob
+	(*GetJob)(nil),            // 68: farm.v1.GetJob
+	(*LimitJob)(nil),          // 69: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 70: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 71: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 72: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 73: farm.v1.JobLimits
+	(*Receipt)(nil),           // 74: farm.v1.Receipt
+	(*ListJobs)(nil),          // 75: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 76: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 77: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 78: farm.v1.StopWorker
+	(*Task)(nil),              // 79: farm.v1.Task
+	(*AttemptLog)(nil),        // 80: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 81: farm.v1.TaskError
+	(*Outcome)(nil),           // 82: farm.v1.Outcome
+	(*SlowStep)(nil),          // 83: farm.v1.SlowStep
+	(*InputError)(nil),        // 84: farm.v1.InputError
+	(*FailureList)(nil),       // 85: farm.v1.FailureList
+	(*Failure)(nil),           // 86: farm.v1.Failure
+	(*TaskList)(nil),          // 87: farm.v1.TaskList
+	(*InputRange)(nil),        // 88: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 89: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 90: farm.v1.GetActivity
+	(*Activity)(nil),          // 91: farm.v1.Activity
+	(*CountCalls)(nil),        // 92: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 93: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 94: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 95: farm.v1.GetOverview
+	(*Overview)(nil),          // 96: farm.v1.Overview
+	(*QueueActivity)(nil),     // 97: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 98: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 99: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 100: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 101: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 102: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 103: farm.v1.GetWork
+	(*TaskWork)(nil),          // 104: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 105: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 106: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 107: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 108: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 109: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 110: farm.v1.Variable
+	(*NamespaceList)(nil),     // 111: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 112: farm.v1.Namespace
+	(*History)(nil),           // 113: farm.v1.History
+	(*Version)(nil),           // 114: farm.v1.Version
+	(*ListMessages)(nil),      // 115: farm.v1.ListMessages
+	(*MessageList)(nil),       // 116: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 117: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 118: farm.v1.Declaration
+	(*Job)(nil),               // 119: farm.v1.Job
+	(*JobWorker)(nil),         // 120: farm.v1.JobWorker
+	(*Straggler)(nil),         // 121: farm.v1.Straggler
+	(*JobWait)(nil),           // 122: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 123: farm.v1.RemoveJob
+	(*JobList)(nil),           // 124: farm.v1.JobList
+	(*Status)(nil),            // 125: farm.v1.Status
+	(*Retention)(nil),         // 126: farm.v1.Retention
+	(*QueueRetention)(nil),    // 127: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 128: farm.v1.Cautions
+	(*Problem)(nil),           // 129: farm.v1.Problem
+	(*LimitUsage)(nil),        // 130: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 131: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 132: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 133: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 134: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 135: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 136: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 137: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 138: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 139: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 140: farm.v1.TidyReply
+	(*Mark)(nil),              // 141: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 142: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 143: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 144: farm.v1.WatchRequest
+	(*Event)(nil),             // 145: farm.v1.Event
+	(*Output)(nil),            // 146: farm.v1.Output
+	(*Progress)(nil),          // 147: farm.v1.Progress
+	(*FromWorker)(nil),        // 148: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 149: farm.v1.WavePiece
+	(*DraftName)(nil),         // 150: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 151: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 152: farm.v1.CheckpointReply
+	(*Use)(nil),               // 153: farm.v1.Use
+	(*SlotShortage)(nil),      // 154: farm.v1.SlotShortage
+	(*Slots)(nil),             // 155: farm.v1.Slots
+	(*Hello)(nil),             // 156: farm.v1.Hello
+	(*Resources)(nil),         // 157: farm.v1.Resources
+	(*Usage)(nil),             // 158: farm.v1.Usage
+	(*LocateRequest)(nil),     // 159: farm.v1.LocateRequest
+	(*Location)(nil),          // 160: farm.v1.Location
+	(*Piece)(nil),             // 161: farm.v1.Piece
+	(*AttemptRef)(nil),        // 162: farm.v1.AttemptRef
+	(*Complete)(nil),          // 163: farm.v1.Complete
+	(*Condition)(nil),         // 164: farm.v1.Condition
+	(*Item)(nil),              // 165: farm.v1.Item
+	(*Manifest)(nil),          // 166: farm.v1.Manifest
+	(*Attachments)(nil),       // 167: farm.v1.Attachments
+	(*Executable)(nil),        // 168: farm.v1.Executable
+	(*OfferParts)(nil),        // 169: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 170: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 171: farm.v1.PutParts
+	(*PartsKept)(nil),         // 172: farm.v1.PartsKept
+	(*GetParts)(nil),          // 173: farm.v1.GetParts
+	(*PartsFound)(nil),        // 174: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 175: farm.v1.ToWorker
+	(*Instruction)(nil),       // 176: farm.v1.Instruction
+	(*Welcome)(nil),           // 177: farm.v1.Welcome
+	(*Assign)(nil),            // 178: farm.v1.Assign
+	(*StepPlace)(nil),         // 179: farm.v1.StepPlace
+	(*Dependency)(nil),        // 180: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 181: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 182: farm.v1.TimerChange
+	(*Misfit)(nil),            // 183: farm.v1.Misfit
+	(*Load)(nil),              // 184: farm.v1.Load
+	(*Shared)(nil),            // 185: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 186: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 187: farm.v1.Stamp
+	(*Access)(nil),            // 188: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 189: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 190: farm.v1.Commit
+	(*ReadVariables)(nil),     // 191: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 192: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 193: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 194: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 195: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 196: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 197: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 198: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 199: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 200: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 201: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 202: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 203: farm.v1.TrustReply
+	(*Security)(nil),          // 204: farm.v1.Security
+	(*Token)(nil),             // 205: farm.v1.Token
+	(*CreateToken)(nil),       // 206: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 207: farm.v1.ListTokens
+	(*TokenList)(nil),         // 208: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 209: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 210: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 211: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 212: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 213: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 214: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 215: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 216: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 217: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 218: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 219: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 220: farm.v1.BackupData
+	(*OpenStep)(nil),          // 221: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 222: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 223: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 224: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 225: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 226: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 227: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 228: farm.v1.ListLoops
+	(*Step)(nil),              // 229: farm.v1.Step
+	(*LoopList)(nil),          // 230: farm.v1.LoopList
+	nil,                       // 231: farm.v1.Work.ArgsEntry
+	nil,                       // 232: farm.v1.Work.FilesEntry
+	nil,                       // 233: farm.v1.Submit.ResourcesEntry
+	nil,                       // 234: farm.v1.JobSpec.FilesEntry
+	nil,                       // 235: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 236: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 237: farm.v1.Overview.TasksEntry
+	nil,                       // 238: farm.v1.TaskWork.FilesEntry
+	nil,                       // 239: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 240: farm.v1.Resources.CountedEntry
+	nil,                       // 241: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	9,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
-	14,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	42,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	43,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	46,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	47,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	88,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	94,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	99,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	102, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	104, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	89,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	91,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	45,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	44,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	108, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	114, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	220, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	221, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	222, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	227, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
-	48,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	49,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	50,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	51,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	52,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	53,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	54,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	55,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	56,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	57,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	190, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	189, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	59,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	62,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	66,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	67,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	69,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	68,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	122, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	73,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	74,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	70,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	71,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	75,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	36,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	37,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	15,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	16,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	22,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	23,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	24,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	25,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	31,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	32,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	29,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	28,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
-	33,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	34,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	76,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	77,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	17,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	205, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	206, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	208, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	210, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	209, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	211, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	214, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	215, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	216, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	217, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	130, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	131, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	15,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
+	43,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	44,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	47,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	48,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	89,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	95,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	100, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	103, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	105, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	90,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	92,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	46,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	109, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	115, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	221, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	222, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	223, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	228, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	51,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	52,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	53,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	54,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	55,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	56,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	57,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	58,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	191, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	190, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	60,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	63,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	67,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	68,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	70,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	69,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	123, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	74,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	75,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	71,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	72,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	76,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	37,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	38,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	16,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	17,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	23,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	24,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	25,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	26,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	32,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	33,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	30,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	29,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
+	34,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	35,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	77,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	78,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	206, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	207, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	209, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	211, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	210, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	212, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	215, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	216, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	217, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	218, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	131, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	132, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	78,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	86,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	95,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	100, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	103, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	105, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	90,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	92,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	115, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	228, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	229, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	109, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	191, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	110, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	111, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	112, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
-	60,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	118, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	123, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	84,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	73,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	124, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
-	39,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	20,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	21,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	26,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	30,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	141, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	18,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	203, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	207, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	212, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	79,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	87,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	96,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	101, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	104, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	106, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	91,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	93,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	116, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	229, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	230, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	110, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	192, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	111, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	112, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	113, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	61,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	119, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	124, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	85,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	74,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	125, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	40,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	21,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	22,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	27,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	142, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	204, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	208, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	213, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	230, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	49,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	231, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	87,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	12,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	2,   // 115: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
-	4,   // 116: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	11,  // 117: farm.v1.Submit.work:type_name -> farm.v1.Work
-	35,  // 118: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	232, // 119: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	166, // 120: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	2,   // 121: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
-	19,  // 122: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	10,  // 123: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	14,  // 124: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	20,  // 125: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	20,  // 126: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	14,  // 127: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	26,  // 128: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	27,  // 129: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	26,  // 130: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	26,  // 131: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	31,  // 132: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	38,  // 133: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	38,  // 134: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	40,  // 135: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	38,  // 136: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	38,  // 137: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	41,  // 138: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	165, // 139: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	164, // 140: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	58,  // 141: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	14,  // 142: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	61,  // 143: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	63,  // 144: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	233, // 145: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	166, // 146: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	234, // 147: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	64,  // 148: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	2,   // 149: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
-	65,  // 150: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	65,  // 151: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	80,  // 152: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	127, // 153: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	83,  // 154: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	83,  // 155: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	165, // 156: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	165, // 157: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	146, // 158: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	79,  // 159: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	14,  // 160: farm.v1.Task.options:type_name -> farm.v1.Submit
-	165, // 161: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	235, // 162: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	12,  // 163: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	13,  // 164: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	82,  // 165: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	80,  // 166: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	157, // 167: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	80,  // 168: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	83,  // 169: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	83,  // 170: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	165, // 171: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	13,  // 172: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	82,  // 173: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	80,  // 174: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	85,  // 175: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	80,  // 176: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	78,  // 177: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	87,  // 178: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	47,  // 179: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	78,  // 180: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	78,  // 181: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	78,  // 182: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	78,  // 183: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	93,  // 184: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	236, // 185: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	96,  // 186: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	97,  // 187: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	97,  // 188: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	97,  // 189: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	97,  // 190: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	97,  // 191: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	98,  // 192: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	97,  // 193: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	120, // 194: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	101, // 195: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	157, // 196: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	11,  // 197: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	237, // 198: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	166, // 199: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	106, // 200: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	107, // 201: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	165, // 202: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	111, // 203: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	116, // 204: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	117, // 205: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	164, // 206: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	113, // 207: farm.v1.History.versions:type_name -> farm.v1.Version
-	78,  // 208: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	238, // 209: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	78,  // 210: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	63,  // 211: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	72,  // 212: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	121, // 213: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	120, // 214: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	119, // 215: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	118, // 216: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	132, // 217: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	141, // 218: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	40,  // 219: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	203, // 220: farm.v1.Status.security:type_name -> farm.v1.Security
-	128, // 221: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	125, // 222: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	126, // 223: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	140, // 224: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	193, // 225: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	129, // 226: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	133, // 227: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	156, // 228: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	156, // 229: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	142, // 230: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	145, // 231: farm.v1.Event.output:type_name -> farm.v1.Output
-	146, // 232: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	78,  // 233: farm.v1.Event.task:type_name -> farm.v1.Task
-	155, // 234: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	162, // 235: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	161, // 236: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	161, // 237: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	145, // 238: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	146, // 239: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	154, // 240: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	150, // 241: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	152, // 242: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	149, // 243: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	148, // 244: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	165, // 245: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 246: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	165, // 247: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	153, // 248: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	161, // 249: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	161, // 250: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	156, // 251: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	239, // 252: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 253: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	164, // 254: farm.v1.Complete.put:type_name -> farm.v1.Item
-	81,  // 255: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	14,  // 256: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	181, // 257: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	182, // 258: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	187, // 259: farm.v1.Complete.access:type_name -> farm.v1.Access
-	163, // 260: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	165, // 261: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	157, // 262: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	165, // 263: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	165, // 264: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	167, // 265: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	165, // 266: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	165, // 267: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	165, // 268: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	165, // 269: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	165, // 270: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 271: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 272: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 273: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	175, // 274: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	176, // 275: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	177, // 276: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	161, // 277: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	161, // 278: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	161, // 279: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	161, // 280: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	151, // 281: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	176, // 282: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	149, // 283: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	148, // 284: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	63,  // 285: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	183, // 286: farm.v1.Assign.load:type_name -> farm.v1.Load
-	184, // 287: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	165, // 288: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	179, // 289: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	180, // 290: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	156, // 291: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	166, // 292: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	178, // 293: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	165, // 294: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	164, // 295: farm.v1.Load.items:type_name -> farm.v1.Item
-	185, // 296: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	161, // 297: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	186, // 298: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	164, // 299: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	186, // 300: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	188, // 301: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	49,  // 302: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	164, // 303: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	187, // 304: farm.v1.Commit.access:type_name -> farm.v1.Access
-	48,  // 305: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	186, // 306: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	186, // 307: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	192, // 308: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	109, // 309: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 310: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	193, // 311: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	193, // 312: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 313: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 314: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	204, // 315: farm.v1.Security.token:type_name -> farm.v1.Token
-	204, // 316: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	204, // 317: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	213, // 318: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	14,  // 319: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 320: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	223, // 321: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	225, // 322: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	226, // 323: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	165, // 324: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	225, // 325: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	224, // 326: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	240, // 327: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	78,  // 328: farm.v1.Step.failed:type_name -> farm.v1.Task
-	228, // 329: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	228, // 330: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 331: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 332: farm.v1.Farm.One:input_type -> farm.v1.Call
-	143, // 333: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	218, // 334: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	147, // 335: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	158, // 336: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	160, // 337: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	168, // 338: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	170, // 339: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	172, // 340: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	134, // 341: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	172, // 342: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	136, // 343: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	138, // 344: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	194, // 345: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	195, // 346: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	199, // 347: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	196, // 348: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	197, // 349: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	201, // 350: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 351: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 352: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	144, // 353: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	219, // 354: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	174, // 355: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	159, // 356: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	160, // 357: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	169, // 358: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	171, // 359: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	173, // 360: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	135, // 361: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	173, // 362: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	137, // 363: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	139, // 364: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	132, // 365: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	200, // 366: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	200, // 367: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	200, // 368: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	198, // 369: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	202, // 370: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	351, // [351:371] is the sub-list for method output_type
-	331, // [331:351] is the sub-list for method input_type
-	331, // [331:331] is the sub-list for extension type_name
-	331, // [331:331] is the sub-list for extension extendee
-	0,   // [0:331] is the sub-list for field type_name
+	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
+	231, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	232, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	88,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
+	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
+	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	233, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	167, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
+	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	10,  // 124: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	15,  // 125: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	21,  // 126: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	21,  // 127: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	15,  // 128: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	27,  // 129: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	28,  // 130: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	27,  // 131: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	27,  // 132: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	32,  // 133: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	39,  // 134: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	39,  // 135: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	41,  // 136: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	39,  // 137: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	39,  // 138: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	42,  // 139: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	166, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	165, // 141: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	59,  // 142: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	166, // 143: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
+	15,  // 144: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	62,  // 145: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	64,  // 146: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	234, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	167, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	235, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	65,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	2,   // 151: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
+	66,  // 152: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	66,  // 153: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	81,  // 154: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	128, // 155: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	84,  // 156: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	84,  // 157: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	166, // 158: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	166, // 159: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	147, // 160: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	80,  // 161: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	15,  // 162: farm.v1.Task.options:type_name -> farm.v1.Submit
+	166, // 163: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	236, // 164: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	13,  // 165: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	14,  // 166: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	83,  // 167: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	81,  // 168: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	158, // 169: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	81,  // 170: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	84,  // 171: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	84,  // 172: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	166, // 173: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	14,  // 174: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	83,  // 175: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	81,  // 176: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	86,  // 177: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	81,  // 178: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	79,  // 179: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	88,  // 180: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	48,  // 181: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	79,  // 182: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	79,  // 183: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	79,  // 184: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	79,  // 185: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	94,  // 186: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	237, // 187: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	97,  // 188: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	98,  // 189: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	98,  // 190: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	98,  // 191: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	98,  // 192: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	98,  // 193: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	99,  // 194: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	98,  // 195: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	121, // 196: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	102, // 197: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	158, // 198: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	12,  // 199: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	238, // 200: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	167, // 201: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	107, // 202: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	108, // 203: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	166, // 204: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	112, // 205: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	117, // 206: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	118, // 207: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	165, // 208: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	114, // 209: farm.v1.History.versions:type_name -> farm.v1.Version
+	79,  // 210: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	239, // 211: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	79,  // 212: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	64,  // 213: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	73,  // 214: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	122, // 215: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	121, // 216: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	120, // 217: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	119, // 218: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	133, // 219: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	142, // 220: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	41,  // 221: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	204, // 222: farm.v1.Status.security:type_name -> farm.v1.Security
+	129, // 223: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	126, // 224: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	127, // 225: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	141, // 226: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	194, // 227: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	130, // 228: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	134, // 229: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	157, // 230: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	157, // 231: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	143, // 232: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	146, // 233: farm.v1.Event.output:type_name -> farm.v1.Output
+	147, // 234: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	79,  // 235: farm.v1.Event.task:type_name -> farm.v1.Task
+	156, // 236: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	163, // 237: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	162, // 238: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	162, // 239: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	146, // 240: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	147, // 241: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	155, // 242: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	151, // 243: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	153, // 244: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	150, // 245: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	149, // 246: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	166, // 247: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 248: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	166, // 249: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	154, // 250: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	162, // 251: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	162, // 252: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	157, // 253: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	240, // 254: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 255: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	165, // 256: farm.v1.Complete.put:type_name -> farm.v1.Item
+	82,  // 257: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 258: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	182, // 259: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	183, // 260: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	188, // 261: farm.v1.Complete.access:type_name -> farm.v1.Access
+	164, // 262: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	166, // 263: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	158, // 264: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	166, // 265: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	166, // 266: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	168, // 267: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	166, // 268: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	166, // 269: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	166, // 270: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	166, // 271: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	166, // 272: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 273: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 274: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 275: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	176, // 276: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	177, // 277: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	178, // 278: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	162, // 279: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	162, // 280: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	162, // 281: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	162, // 282: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	152, // 283: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	177, // 284: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	150, // 285: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	149, // 286: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	64,  // 287: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	184, // 288: farm.v1.Assign.load:type_name -> farm.v1.Load
+	185, // 289: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	166, // 290: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	180, // 291: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	181, // 292: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	157, // 293: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	167, // 294: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	179, // 295: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	166, // 296: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	165, // 297: farm.v1.Load.items:type_name -> farm.v1.Item
+	186, // 298: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	162, // 299: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	187, // 300: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	165, // 301: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	187, // 302: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	189, // 303: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 304: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	165, // 305: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	188, // 306: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 307: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	187, // 308: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	187, // 309: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	193, // 310: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	110, // 311: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 312: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	194, // 313: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	194, // 314: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 315: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 316: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	205, // 317: farm.v1.Security.token:type_name -> farm.v1.Token
+	205, // 318: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	205, // 319: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	214, // 320: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 321: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 322: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	224, // 323: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	226, // 324: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	227, // 325: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	166, // 326: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	226, // 327: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	225, // 328: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	241, // 329: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	79,  // 330: farm.v1.Step.failed:type_name -> farm.v1.Task
+	229, // 331: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	229, // 332: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 333: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 334: farm.v1.Farm.One:input_type -> farm.v1.Call
+	144, // 335: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	219, // 336: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	148, // 337: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	159, // 338: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	161, // 339: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	169, // 340: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	171, // 341: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	173, // 342: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	135, // 343: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	173, // 344: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	137, // 345: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	139, // 346: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	195, // 347: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	196, // 348: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	200, // 349: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	197, // 350: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	198, // 351: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	202, // 352: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 353: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 354: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	145, // 355: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	220, // 356: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	175, // 357: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	160, // 358: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	161, // 359: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	170, // 360: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	172, // 361: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	174, // 362: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	136, // 363: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	174, // 364: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	138, // 365: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	140, // 366: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	133, // 367: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	201, // 368: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	201, // 369: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	201, // 370: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	199, // 371: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	203, // 372: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	353, // [353:373] is the sub-list for method output_type
+	333, // [333:353] is the sub-list for method input_type
+	333, // [333:333] is the sub-list for extension type_name
+	333, // [333:333] is the sub-list for extension extendee
+	0,   // [0:333] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23983,18 +24165,18 @@ func file_farm_proto_init() {
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[34].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[58].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[62].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[112].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[138].OneofWrappers = []any{
+	file_farm_proto_msgTypes[32].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[35].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[59].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[63].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[113].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[139].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[169].OneofWrappers = []any{
+	file_farm_proto_msgTypes[170].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -24009,14 +24191,14 @@ func file_farm_proto_init() {
 		(*Instruction_DroppedDraft)(nil),
 		(*Instruction_Piece)(nil),
 	}
-	file_farm_proto_msgTypes[188].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[189].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   235,
+			NumMessages:   236,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
