@@ -7,6 +7,7 @@
 //
 //	upgrade_test.go   a rolling upgrade from real nodes, under the work of load_test.go
 //	openwork_test.go  the work that a rule of the open feature level changes, in that upgrade
+//	scripts_test.go   scripts that it has begun, and that start again after the upgrade
 //	api_test.go       the Go names that the manual and the examples show, listed in testdata/api.txt
 //	http_test.go      the HTTP routes, and json_test.go the fields of --json
 //	program_test.go   the program testdata/bakery, and repeated commands for stored programs
