@@ -6,4 +6,5 @@
 //	script_test.go   scripts, and the cells in them
 //	farm_test.go     a scheduler with a model of the worker, the leader and the client
 //	history_test.go  the events between two starts, and the checks
+//	export_test.go   receipts in exports, also damaged ones
 package scripttest

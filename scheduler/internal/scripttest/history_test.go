@@ -396,7 +396,7 @@ func (h *history) edit() {
 func (h *history) meddle() {
 	s := &h.farm.script
 	name, wasRight := pick(h.author, s.allNamespaces()...), h.isRightWork
-	kind := pick(h.author, "steered", "steered", "removed one", "removed all", "undone", "restored", "forked")
+	kind := pick(h.author, "steered", "steered", "removed one", "removed all", "undone", "restored", "forked", "imported")
 	h.isRightWork, h.events = false, append(h.events, kind)
 	if kind != "steered" {
 		h.wait(0)
@@ -422,6 +422,13 @@ func (h *history) meddle() {
 			version := 1 + h.Uint64N(n.Version-1)
 			h.note("restore version %d of %d in %s: %t", version, n.Version, name, h.change(name, scheduler.Restore, scheduler.RestoreBody(version)))
 		}
+	case "imported":
+		h.note("export, remove and import %s", name)
+		if e := h.export(name); e != nil {
+			h.change(name, scheduler.Drop, []byte{1})
+			h.importInto(name, e)
+		}
+		h.isRightWork = wasRight && h.hasEnded
 	case "forked":
 		if h.hasMessages && !s.isNamed() { // no command knows the fork of its collector, and so none notices other work there
 			return
