@@ -84,6 +84,10 @@ func (l *Ledger) Check(r *Receipt) *Finding {
 // Skip records that a script has asked for the command of a receipt again. If a name does not fit, that
 // stays visible to the next step. order is the newest Receipt.Order that the farm has given out.
 func (l *Ledger) Skip(r *Receipt, order uint64) {
+	lacksInput := slices.ContainsFunc(r.touches, func(t touch) bool {
+		n := &l.names[t.index]
+		return t.reads && n.concerns(r) && n.replayed < t.before.writer
+	})
 	for _, t := range r.touches {
 		n := &l.names[t.index]
 		after := t.before.writer
@@ -93,6 +97,8 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 		switch {
 		case n.accepted >= r.position:
 			n.replayed = n.writer
+		case lacksInput && t.changes: // a later command can still replay that input, but this result would differ
+			n.replayed = min(n.replayed, t.before.writer)
 		case t.defines && !t.reads:
 			n.replayed, n.early = after, 0
 		case n.replayed < t.before.writer:
