@@ -62,8 +62,8 @@ func TestDamagedReceiptsNeverStopAFarm(t *testing.T) {
 				}
 			}
 			_, end, err := f.start()
-			if err != nil && f.script.isGuard(f.script.commands[end]) {
-				_, _ = f.exec(f.script.commands[end], true) // any answer will do
+			if err != nil && f.script.isGuard(f.script.all()[end]) {
+				_, _ = f.exec(f.script.all()[end], true) // any answer will do
 			}
 			f.change("c0", scheduler.Restore, scheduler.RestoreBody(1))
 			f.change("copy", scheduler.Fork, scheduler.ForkBody("c0"))

@@ -53,10 +53,12 @@ type farm struct {
 	isKilled bool // such a client cannot stop its work
 	// changers has the IDs of the commands that have changed each namespace, in the order of their first changes.
 	changers map[string][]string
+	// releases counts how often the user has freed the ID of a loop without receipts, by removing the loop.
+	releases map[string]int
 }
 
 func newFarm() *farm {
-	f := &farm{records: records{}, cells: map[string]cell{}, patience: math.MaxInt, changers: map[string][]string{}}
+	f := &farm{records: records{}, cells: map[string]cell{}, patience: math.MaxInt, changers: map[string][]string{}, releases: map[string]int{}}
 	f.load()
 	f.Advance(int64(time.Hour))
 	f.must(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
@@ -221,7 +223,8 @@ func (a *attempt) execute(s statement) {
 		if members == nil { // the ID of a single task stays taken only as long as the task is kept
 			round = uint64(a.Now() / int64(7*day))
 		}
-		a.send(bank, time.Hour, statement{action: credit, name: fmt.Sprint(commandOf(a.task.ID), "_", a.task.Namespace, "_", round)})
+		id := commandOf(a.task.ID)
+		a.send(bank, time.Hour, statement{action: credit, name: fmt.Sprint(id, "_", a.releases[id], "_", a.task.Namespace, "_", round)})
 	case credit:
 		before, _ := a.Item(bank, "v/"+s.name)
 		a.changes["v/"+s.name] = string(before) + "paid"

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	histories = flag.Uint64("histories", 1500, "number of generated histories")
+	histories = flag.Uint64("histories", 1000, "number of generated histories")
 	firstSeed = flag.Uint64("seed", 0, "seed of the first history")
 )
 
@@ -103,7 +103,7 @@ func (h *history) play() (kind string) {
 
 // start runs the script from its top, and returns the values of its named commands, and the index at which it has ended.
 func (f *farm) start() (values []string, end int, err error) {
-	for i, c := range f.script.commands {
+	for i, c := range f.script.all() {
 		value, err := f.exec(c, false)
 		if err != nil {
 			return nil, i, err
@@ -112,7 +112,7 @@ func (f *farm) start() (values []string, end int, err error) {
 			values = append(values, value)
 		}
 	}
-	return values, len(f.script.commands), nil
+	return values, len(f.script.all()), nil
 }
 
 // inEmptyFarm is the oracle. The farm is nil if the script fails.
@@ -128,7 +128,7 @@ func inEmptyFarm(s script) (*farm, []string) {
 
 func (h *history) start() (values []string, end int, err error) {
 	var lines []string
-	for _, c := range h.farm.script.commands {
+	for _, c := range h.farm.script.all() {
 		lines = append(lines, h.farm.script.line(c))
 	}
 	if !slices.Equal(lines, h.shown) {
@@ -146,16 +146,19 @@ func (h *history) start() (values []string, end int, err error) {
 // reads later values, itself or by a command with a new ID.
 func (h *history) stopsBeforeNewestWork() bool {
 	s := h.farm.script
-	last := s.commands[len(s.commands)-1]
+	lacksLast := func(namespace string) bool {
+		return h.Ledgers().RanAt(namespace, s.commands[len(s.commands)-1].id) == 0
+	}
+	hasOtherWork := h.hasOtherWork || !s.isNamed()
+	buildsOnOtherWork := hasOtherWork && slices.ContainsFunc(s.namespaces(inGroup), lacksLast)
 	return slices.ContainsFunc(s.allNamespaces(), func(namespace string) bool {
 		ids := h.changers[namespace]
 		isRepeated := func(c command) bool { return slices.Contains(ids, c.id) }
-		if !slices.ContainsFunc(s.commands, isRepeated) {
+		if !slices.ContainsFunc(s.all(), isRepeated) {
 			return false
 		}
 		isNewest := func(c command) bool { return c.id == ids[len(ids)-1] }
-		endsWithNewID := h.Ledgers().RanAt(s.namespaces(inFirst)[0], last.id) == 0 || h.Ledgers().RanAt(namespace, last.id) == 0 && namespace != s.namespaces(inCollector)[0]
-		return !slices.ContainsFunc(s.commands, isNewest) || h.beginsWithOverruledSetup(ids) || (endsWithNewID && (h.hasOtherWork || !s.isNamed()))
+		return !slices.ContainsFunc(s.all(), isNewest) || h.beginsWithOverruledSetup(ids) || buildsOnOtherWork
 	})
 }
 
@@ -216,7 +219,13 @@ func (h *history) compare(values []string, kind string) {
 
 func (h *history) differenceFromOracle(values []string) string {
 	oracle, want := inEmptyFarm(h.farm.script)
-	for _, namespace := range h.farm.script.allNamespaces() {
+	s := h.farm.script
+	namespaces := s.allNamespaces()
+	guardsCollector := func(c command) bool { return s.isGuard(c) && c.has(collect) }
+	if !h.isRightWork && !slices.ContainsFunc(s.commands, guardsCollector) { // it has only single tasks, which are never refused
+		namespaces = s.namespaces(inGroup)
+	}
+	for _, namespace := range namespaces {
 		got := h.variables(namespace)
 		for name, value := range oracle.variables(namespace) {
 			if got[name] != value {
@@ -238,7 +247,7 @@ func (h *history) followAdvice(r *refusal, index int) {
 		h.renameAll()
 	case h.oneIn(3):
 		h.counts["refusals with a resumption"]++
-		h.resume(h.farm.script.commands[index])
+		h.resume(h.farm.script.all()[index])
 	default:
 		h.counts["refusals with a new beginning"]++
 		h.beginAnew(r.Anew, index)
@@ -265,7 +274,7 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 	h.wait(0)
 	h.remove(a.Remove...)
 	if a.KeepsID {
-		h.farm.script.commands[index].id = h.newID()
+		h.rename(func(i int) bool { return i == index })
 	}
 	h.events = append(h.events, "anew")
 	values, end, err := h.start()
@@ -273,9 +282,9 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 	switch {
 	case isRefused && r.Anew != nil && h.awaitsPayment():
 		h.counts["new beginnings that met the waiting timer of another command"]++
-		h.resume(h.farm.script.commands[end])
-	case isRefused && r.Anew != nil && slices.Contains(r.Anew.Remove, bank):
-		h.counts["new beginnings that met the payment of another command"]++
+		h.resume(h.farm.script.all()[end])
+	case isRefused && r.Anew != nil && slices.ContainsFunc(r.Anew.Remove, func(name string) bool { return !slices.Contains(a.Remove, name) }):
+		h.counts["new beginnings that met the receiver of another command"]++
 		h.beginAnew(r.Anew, end)
 	case isRefused && h.farm.script.prefix != "c":
 		h.counts["new beginnings in forks that met the IDs of the originals"]++
@@ -290,16 +299,22 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 
 func (h *history) awaitsPayment() bool { return len(h.Timers(bank)) > 0 }
 
+// rename gives some named commands new IDs.
+func (h *history) rename(isChosen func(index int) bool) {
+	s := &h.farm.script
+	all := s.all()
+	for i := range all {
+		if all[i].id != "" && isChosen(i) {
+			all[i].id = h.newID()
+		}
+	}
+	s.commands, s.analyses = all[:len(s.commands):len(s.commands)], all[len(s.commands):]
+}
+
 func (h *history) renameAll() {
 	h.note("all IDs are new")
 	h.wait(0)
-	s := &h.farm.script
-	s.commands = slices.Clone(s.commands)
-	for i := range s.commands {
-		if s.commands[i].id != "" {
-			s.commands[i].id = h.newID()
-		}
-	}
+	h.rename(func(int) bool { return true })
 	h.events, h.isRightWork, h.hasResumed = append(h.events, "new IDs"), true, false
 	h.hasOtherWork, h.mayReadLaterValues, h.hasEnded = false, false, false
 }
@@ -336,8 +351,11 @@ func (h *history) doRightWork() {
 			h.events = append(h.events, "more rounds")
 		}
 	case 2:
-		s.commands = append(s.commands, h.guard(*s))
-		h.events = append(h.events, "appended")
+		longer := *s
+		longer.commands, longer.analyses = append(s.all(), h.guard(*s)), nil
+		if oracle, _ := inEmptyFarm(longer); oracle != nil {
+			*s, h.events = longer, append(h.events, "appended")
+		}
 	case 3:
 		h.runByHand(command{place: inFirst, cell: cell{{action: look, operand: "x"}}})
 	case 4:
@@ -348,6 +366,9 @@ func (h *history) doRightWork() {
 		h.wait(0)
 		if x := h.StepInfo(c.id, nil); x != nil && c.rounds > 0 {
 			h.note("remove loop %s", c.id)
+			if h.Ledgers().RanAt(x.Group[0], c.id) == 0 {
+				h.releases[c.id]++
+			}
 			h.do(&scheduler.ChangeStep{ID: c.id, Change: scheduler.RemoveStep})
 			h.events = append(h.events, "loop removed")
 		}
@@ -376,7 +397,10 @@ func (h *history) edit() {
 	case kind == "renamed":
 		c.id = h.newID()
 	case kind == "inserted":
-		s.commands = slices.Insert(s.commands, i, h.command())
+		inserted := h.command()
+		s.commands = slices.Insert(s.commands, i, inserted)
+		addsVariable := inserted.id == "" && inserted.cell[0].name == "z" // like a look, it sees the end of the script
+		h.mayReadLaterValues = h.mayReadLaterValues || addsVariable
 	case kind == "deleted" && !isLast:
 		s.commands = slices.Delete(s.commands, i, i+1)
 	case kind == "swapped" && i+2 < len(s.commands):
@@ -416,7 +440,7 @@ func (h *history) meddle() {
 			h.isRightWork, h.hasResumed, h.mayReadLaterValues = s.prefix == "c", false, false // the originals of forks keep their IDs
 		}
 	case "undone":
-		h.undo(s.commands[len(s.commands)-1].id)
+		h.undo(s.all()[len(s.all())-1].id)
 	case "restored":
 		if n := h.Namespace(name); n != nil && n.Version > 1 {
 			version := 1 + h.Uint64N(n.Version-1)

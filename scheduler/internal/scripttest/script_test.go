@@ -93,8 +93,11 @@ func (c command) onlyLooks() bool { return len(c.cell) == 1 && c.has(look) }
 type script struct {
 	prefix   string
 	members  int
-	commands []command
+	commands []command // the last one is a named step or loop
+	analyses []command // follow them, and only add variables
 }
+
+func (s script) all() []command { return slices.Concat(s.commands, s.analyses) }
 
 func (s script) namespaces(p place) []string {
 	if p == inCollector {
@@ -180,6 +183,10 @@ func (a *author) script() script {
 		s.commands = append(s.commands, a.command())
 	}
 	s.commands = append(s.commands, a.guard(s))
+	if a.oneIn(3) {
+		analysis := statement{action: define, name: "result", operand: pick(a, "x", "y", "f()"), k: a.number()}
+		s.analyses = []command{{id: a.newID(), place: pick(a, inGroup, inFirst), cell: cell{analysis}}}
+	}
 	return s
 }
 
