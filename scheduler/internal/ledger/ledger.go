@@ -39,6 +39,9 @@ type Ledger struct {
 	cursor uint64 // position of the receipt whose command has last run or been skipped
 	// skippedAt is the newest Receipt.Order at the last skip. Work up to it was submitted before that part of the replay.
 	skippedAt uint64
+	// detour has the receipts that the present replay has passed over to run or skip later ones. If it returns to one of
+	// them, all that it has done since came before its turn, and not only the first command.
+	detour span
 
 	names       []name
 	indexOf     map[string]int
@@ -111,6 +114,8 @@ func readNameState(in *wire.Reader) nameState {
 
 // span has the positions after a definition, up to its last use.
 type span struct{ after, upTo uint64 }
+
+func (s span) has(position uint64) bool { return s.after < position && position <= s.upTo }
 
 // Parts of the keys of a ledger's records.
 const (
@@ -259,7 +264,7 @@ func (l *Ledger) touch() {
 
 // numbers returns fields in the order of the record.
 func (l *Ledger) numbers() []*uint64 {
-	return []*uint64{&l.number, &l.next, &l.versionBase, &l.cursor, &l.skippedAt, &l.oldestPassing, &l.displaced,
+	return []*uint64{&l.number, &l.next, &l.versionBase, &l.cursor, &l.skippedAt, &l.detour.after, &l.detour.upTo, &l.oldestPassing, &l.displaced,
 		&l.lasting.count, &l.lasting.bytes, &l.passing.count, &l.passing.bytes}
 }
 

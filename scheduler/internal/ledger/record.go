@@ -77,6 +77,9 @@ func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	l.place(r, version)
 	r.isOverdue = r.Order <= l.skippedAt
 	r.isEarly, r.isUnordered = l.cursor < l.lastStep && !r.isOverdue, w.IsUnordered
+	if r.isEarly {
+		l.detour = span{after: l.cursor, upTo: r.position - 1}
+	}
 	r.isFirstCall = w.Method != "" && r.Kind != Loop && (l.firstMethod == "" || l.firstMethod == w.Method)
 	r.lasts = l.choosesToLast(r, w)
 	if l.firstMethod == "" {

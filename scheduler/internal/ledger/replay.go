@@ -37,7 +37,7 @@ func (n *name) concerns(r *Receipt) bool { return n.first <= r.position && n.acc
 
 // isSuperseded reports whether a later definition has replaced the one at a position, which was still in use there.
 func (n *name) isSuperseded(position uint64) bool {
-	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.after < position && position <= s.upTo })
+	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.has(position) })
 }
 
 // judge returns the cause and the position of a culprit if a name does not fit a receipt, and otherwise zeros.
@@ -60,7 +60,7 @@ func (l *Ledger) judge(r *Receipt, index int) (Cause, uint64) {
 		return Changed, n.early
 	case n.replayed < writer:
 		return LeftOut, writer
-	case n.replayed > r.position && n.isSuperseded(r.position):
+	case n.replayed > r.position && n.isSuperseded(r.position), l.detour.has(r.position) && n.replayed > l.detour.upTo:
 		return Changed, n.replayed
 	}
 	return 0, 0
@@ -108,8 +108,14 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 			n.replayed = after
 		}
 	}
-	if passesStep := r.before.lastStep > l.cursor; passesStep && r.changesNames() {
+	passesStep := r.before.lastStep > l.cursor
+	if passesStep && r.changesNames() {
 		l.markEarly(r)
+	}
+	if passesStep {
+		l.detour = span{after: l.cursor, upTo: r.position - 1}
+	} else if r.position <= l.cursor && !l.detour.has(r.position) { // another start begins
+		l.detour = span{}
 	}
 	l.cursor, l.skippedAt = r.position, order
 	l.touch()
