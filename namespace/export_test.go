@@ -92,13 +92,14 @@ func TestDamagedExport(t *testing.T) {
 		"farmname\x01\x01a\x82\x00\x00",                   // number not in its shortest form
 		"farmname\x01\x01a\x02\xff\xff\xff\xff\x0f\x03",   // more items than bytes
 		"farmname\x01\xff\x01a",                           // name longer than the file
+		"farmname\x02\x01a\x02\x01\x03v/n\x01z",           // format 2 without receipts
 		"farmname\x01\x01a\x02\x01\x00\x00",               // empty key
 	} {
 		if e, err := ReadExport(bytes.NewReader(sealed([]byte(text)))); !errors.Is(err, ErrNotExport) {
 			t.Errorf("%q: %+v, %v", text, e, err)
 		}
 	}
-	if _, err := ReadExport(bytes.NewReader(sealed([]byte("farmname\x02")))); !errors.Is(err, ErrNewerExport) {
+	if _, err := ReadExport(bytes.NewReader(sealed([]byte("farmname\x03")))); !errors.Is(err, ErrNewerExport) {
 		t.Errorf("a newer format: %v", err)
 	}
 }

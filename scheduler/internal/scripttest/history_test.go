@@ -399,7 +399,7 @@ func (h *history) edit() {
 	case kind == "inserted":
 		inserted := h.command()
 		s.commands = slices.Insert(s.commands, i, inserted)
-		addsVariable := inserted.id == "" && inserted.cell[0].name == "z" // like a look, it sees the end of the script
+		addsVariable := inserted.cell[0].name == "z" // like a look, it sees the end of the script
 		h.mayReadLaterValues = h.mayReadLaterValues || addsVariable
 	case kind == "deleted" && !isLast:
 		s.commands = slices.Delete(s.commands, i, i+1)
