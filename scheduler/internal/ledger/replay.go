@@ -69,7 +69,8 @@ func (l *Ledger) judge(r *Receipt, index int) (Cause, uint64) {
 // Check returns nil if a script may skip the command of a receipt, or return to its loop. A step leaves the
 // names that it has not touched to a later loop, so that the refusal comes from the command with the work.
 func (l *Ledger) Check(r *Receipt) *Finding {
-	precedesLoop := r.Kind == Step && l.lastLoop > r.position
+	hasPassedLoop := l.detour.has(r.position) && l.lastLoop > l.detour.upTo
+	precedesLoop := r.Kind == Step && l.lastLoop > r.position && !hasPassedLoop
 	for i := range l.names {
 		if precedesLoop && r.touchOf(i) == nil {
 			continue
