@@ -58,6 +58,8 @@ func (l *Ledger) judge(r *Receipt, index int) (Cause, uint64) {
 	case t != nil && t.defines && !t.reads:
 	case n.early > r.position:
 		return Changed, n.early
+	case t != nil && t.reads && n.spoiler > r.position && n.replayed == n.spoiler: // that work has moved before the command
+		return Changed, n.spoiler
 	case n.replayed < writer:
 		return LeftOut, writer
 	case n.replayed > r.position && n.isSuperseded(r.position), l.detour.has(r.position) && n.replayed > l.detour.upTo:
