@@ -145,6 +145,8 @@ func (p *replay) anew() *Anew {
 	outlastsRemoval := func(t *TaskRecord) bool {
 		return t.ledgerFacts().author == p.author() && !slices.Contains(a.Remove, t.Namespace)
 	}
-	a.KeepsID = a.KeepsID || (p.live.byAuthor[p.author()] > 0 && len(p.live.where(outlastsRemoval)) > 0)
+	if p.live.byAuthor[p.author()] > 0 && p.lackedTask() == "" { // with a new ID, the command would run without that task
+		a.KeepsID = a.KeepsID || len(p.live.where(outlastsRemoval)) > 0
+	}
 	return a
 }
