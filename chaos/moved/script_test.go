@@ -62,7 +62,7 @@ func runScript(ctx context.Context, c *tasks.Client, name string, script []line,
 func TestScriptsStartAgainAfterTheLossOfTheLeader(t *testing.T) {
 	tier.Nightly(t)
 	c, cl := start(t)
-	ctx, random := limited(t, 10*time.Minute), rand.New(rand.NewPCG(*moveSeed, 0))
+	ctx, random := limited(t, 5*time.Minute), rand.New(rand.NewPCG(*moveSeed, 0))
 	for i := range 3 {
 		name, script := fmt.Sprint("s", i, "-"), randomScript(random)
 		want, err := runScript(ctx, cl, "oracle-"+name, script, func(int) {})

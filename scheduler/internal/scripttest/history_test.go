@@ -163,7 +163,7 @@ func (h *history) stopsBeforeNewestWork() bool {
 }
 
 // beginsWithOverruledSetup reports whether a new setup precedes all repeated commands, of which one defines the same
-// name again. The farm sees the end of one script, and then the start of an older one that stops before it.
+// name again, or that follows other work. The farm sees the end of one script, and then the start of an older one that stops before it.
 func (h *history) beginsWithOverruledSetup(repeated []string) bool {
 	s := h.farm.script
 	isDefined := map[string]bool{}
@@ -173,7 +173,8 @@ func (h *history) beginsWithOverruledSetup(repeated []string) bool {
 		isAtTop = isAtTop && !isRepeated
 		for _, line := range c.cell {
 			defines := line.action == define || line.action == declare
-			if defines && isRepeated && isDefined[line.name] {
+			followsSteering := isAtTop && c.id != "" && slices.Contains(h.events, "steered")
+			if followsSteering || (defines && isRepeated && isDefined[line.name]) {
 				return true
 			}
 			isDefined[line.name] = isDefined[line.name] || (isAtTop && c.id != "")
@@ -271,7 +272,7 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 	for _, id := range a.Stop {
 		h.must(&scheduler.ChangeStep{ID: id, Change: scheduler.StopStep})
 	}
-	h.wait(0)
+	h.wait(2 * time.Minute) // until the messages of a killed client's step stop waiting for its other parts
 	h.remove(a.Remove...)
 	if a.KeepsID {
 		h.rename(func(i int) bool { return i == index })
@@ -348,6 +349,7 @@ func (h *history) doRightWork() {
 	case 1:
 		if last.rounds > 0 {
 			last.rounds += 2
+			h.isRightWork = h.isRightWork && (s.prefix == "c" || s.analyses == nil) // they run again, but their IDs belong to the originals
 			h.events = append(h.events, "more rounds")
 		}
 	case 2:
