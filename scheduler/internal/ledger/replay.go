@@ -37,7 +37,7 @@ func (n *name) concerns(r *Receipt) bool { return n.first <= r.position && n.acc
 
 // isSuperseded reports whether a later definition has replaced the one at a position, which was still in use there.
 func (n *name) isSuperseded(position uint64) bool {
-	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.after < position && position <= s.upTo })
+	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.has(position) })
 }
 
 // judge returns the cause and the position of a culprit if a name does not fit a receipt, and otherwise zeros.
@@ -58,9 +58,11 @@ func (l *Ledger) judge(r *Receipt, index int) (Cause, uint64) {
 	case t != nil && t.defines && !t.reads:
 	case n.early > r.position:
 		return Changed, n.early
+	case t != nil && t.reads && n.spoiler > r.position && n.replayed == n.spoiler: // that work has moved before the command
+		return Changed, n.spoiler
 	case n.replayed < writer:
 		return LeftOut, writer
-	case n.replayed > r.position && n.isSuperseded(r.position):
+	case n.replayed > r.position && n.isSuperseded(r.position), l.detour.has(r.position) && n.replayed > l.detour.upTo:
 		return Changed, n.replayed
 	}
 	return 0, 0
@@ -69,7 +71,8 @@ func (l *Ledger) judge(r *Receipt, index int) (Cause, uint64) {
 // Check returns nil if a script may skip the command of a receipt, or return to its loop. A step leaves the
 // names that it has not touched to a later loop, so that the refusal comes from the command with the work.
 func (l *Ledger) Check(r *Receipt) *Finding {
-	precedesLoop := r.Kind == Step && l.lastLoop > r.position
+	hasPassedLoop := l.detour.has(r.position) && l.lastLoop > l.detour.upTo
+	precedesLoop := r.Kind == Step && l.lastLoop > r.position && !hasPassedLoop
 	for i := range l.names {
 		if precedesLoop && r.touchOf(i) == nil {
 			continue
@@ -84,6 +87,10 @@ func (l *Ledger) Check(r *Receipt) *Finding {
 // Skip records that a script has asked for the command of a receipt again. If a name does not fit, that
 // stays visible to the next step. order is the newest Receipt.Order that the farm has given out.
 func (l *Ledger) Skip(r *Receipt, order uint64) {
+	lacksInput := slices.ContainsFunc(r.touches, func(t touch) bool {
+		n := &l.names[t.index]
+		return t.reads && n.concerns(r) && n.replayed < t.before.writer
+	})
 	for _, t := range r.touches {
 		n := &l.names[t.index]
 		after := t.before.writer
@@ -93,6 +100,8 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 		switch {
 		case n.accepted >= r.position:
 			n.replayed = n.writer
+		case lacksInput && t.changes: // a later command can still replay that input, but this result would differ
+			n.replayed = min(n.replayed, t.before.writer)
 		case t.defines && !t.reads:
 			n.replayed, n.early = after, 0
 		case n.replayed < t.before.writer:
@@ -102,8 +111,14 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 			n.replayed = after
 		}
 	}
-	if passesStep := r.before.lastStep > l.cursor; passesStep && r.changesNames() {
+	passesStep := r.before.lastStep > l.cursor
+	if passesStep && r.changesNames() {
 		l.markEarly(r)
+	}
+	if passesStep {
+		l.detour = span{after: l.cursor, upTo: r.position - 1}
+	} else if r.position <= l.cursor && !l.detour.has(r.position) { // another start begins
+		l.detour = span{}
 	}
 	l.cursor, l.skippedAt = r.position, order
 	l.touch()
