@@ -105,7 +105,8 @@ func (x *stepRecord) owns(r *ledger.Receipt) bool {
 // findLosses sets replay.lost. Without a record, only the other receipts tell that a member must have had one.
 func (p *replay) findLosses() {
 	hasRecord := p.x != nil && !p.isInCopies()
-	needsAll := !hasRecord && p.found > 0 && (p.isLoop() || p.hasMessages())
+	wasWhole := p.found > 0 && p.first().Kind != ledger.Single // the group of a single task can grow
+	needsAll := !hasRecord && wasWhole && (p.isLoop() || p.hasMessages())
 	for position, name := range p.group() {
 		r := p.find(name, p.key)
 		isGone := r == nil

@@ -86,7 +86,7 @@ func (s *State) withholds(t *TaskRecord) bool {
 	mustWait := !t.isPart()
 	if mustWait && !x.isLoop() {
 		position, inGroup := x.positions[t.Namespace]
-		mustWait = inGroup && (x.held[position] != nil || !x.partAdmits(position, s.tasks, &s.namespaces, s.Level))
+		mustWait = inGroup && (x.held[position] != nil || !s.steps.gateIsOpen(x, position, s.tasks, &s.namespaces, s.Level))
 		if inGroup && !mustWait && s.steps.missesPart(x, t, s.tasks) {
 			mustWait, x.gates = true, append(x.gates, position)
 		}
@@ -247,10 +247,23 @@ func (x *stepRecord) partAdmits(position int, tasks taskTable, namespaces *names
 	return part.Blocked() || (n != nil && n.has(part))
 }
 
+// gateIsOpen is partAdmits, but the messages of a named step also wait for the end of a part that is in
+// the line. That part can still fail, and the messages behind it would then run without it.
+func (l *stepStore) gateIsOpen(x *stepRecord, position int, tasks taskTable, namespaces *namespaceStore, level uint64) bool {
+	if !x.partAdmits(position, tasks, namespaces, level) {
+		return false
+	}
+	if !l.holdsBackMessages(x) {
+		return true
+	}
+	part := x.livePart(position, tasks, level)
+	return part.link() == nil || part.isOfOtherStep(x.id) || part.Blocked()
+}
+
 // admitBehindParts admits a portion of the messages of a plain step.
 func (s *State) admitBehindParts(x *stepRecord) {
 	for _, position := range x.gates {
-		for x.held[position] != nil && s.mayDo(stepping) && x.partAdmits(position, s.tasks, &s.namespaces, s.Level) {
+		for x.held[position] != nil && s.mayDo(stepping) && s.steps.gateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
 			t := x.firstHeld(position)
 			if !s.steps.missesPart(x, t, s.tasks) {
 				s.admit(t)
