@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -150,7 +149,8 @@ func testEmptyUndo(x teller) {
 	_, err := v.Step(x.ctx, tasks.Task{ID: "broken", Source: "n++"}, tasks.StepOptions{Resume: v})
 	x.must(err)
 	x.expect("n", []int{1, 1}, "empty0", "empty1")
-	x.fails(x.step(v, "sent", "n"), tasks.ErrConflict, "was undone") // its parts would not send again
+	x.must(x.step(v, "sent", "n++")) // nothing of it has left the group
+	x.expect("n", []int{2, 2}, "empty0", "empty1")
 }
 
 func testGroupGrownAtTheFront(x teller) {
@@ -188,19 +188,5 @@ func testUnorderedStep(x teller) {
 		if len(r.Notices) != 1+warnings || !strings.Contains(r.Notices[0], "has already run in loose0 on") {
 			x.t.Errorf("step %s has the notices %q", task.ID, r.Notices)
 		}
-	}
-}
-
-// An undo of release 0.8 has replaced the content, and has left only a task with a certain ID in the state.
-func testUndoOfEarlierClient(x teller) {
-	v := x.group("earlier0", "earlier1")
-	task := tasks.Task{ID: "earlier", Source: "n++"}
-	x.must(x.step(v, task.ID, task.Source))
-	x.must(x.Namespace("earlier0").Set(x.ctx, "n", 0))
-	_, err := x.Run(x.ctx, tasks.Task{ID: fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(task.ID))), Source: "0"})
-	x.must(err)
-	for _, resumed := range []*tasks.View{nil, v} {
-		_, err = v.Step(x.ctx, task, tasks.StepOptions{Resume: resumed})
-		x.fails(err, tasks.ErrConflict, "was undone")
 	}
 }

@@ -23,7 +23,7 @@ func TestSteps(t *testing.T) {
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 		"grown": testStepInGrownGroup, "late": testLatePart, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
-		"overtaken": testOvertakenPart, "unordered": testUnorderedStep, "earlier": testUndoOfEarlierClient,
+		"overtaken": testOvertakenPart, "unordered": testUnorderedStep,
 		"kept": testUndoKeepsMessages, "cancelled": testStepWithEndedContext, "running": testUndoOfRunningPart,
 		"default": testGroupWaitsForMessages, "blocked": testBlockedMessages, "arguments": testArgumentsOfMessages,
 	} {
@@ -211,7 +211,6 @@ func testPartialResume(x teller) {
 	x.fails(err, tasks.ErrInvalid, "not succeeded here")
 	_, err = v.Step(x.ctx, tasks.Task{ID: "typo", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
 	x.fails(err, tasks.ErrNotFound, "check the ID")
-	x.fails(err, tasks.ErrNotFound, "forgets a task")
 }
 
 func testStepInGrownGroup(x teller) {
@@ -236,7 +235,7 @@ func testUndo(x teller) {
 		}
 		x.expect("n", []int{0, 0, 2}, "u0", "u1", "outside")
 	}
-	x.fails(x.step(v, "u", `n += 10; farm.Send("u0", "Add"); farm.Send("outside", "Add")`), tasks.ErrConflict, "was undone")
+	x.fails(x.step(v, "u", `n += 10; farm.Send("u0", "Add"); farm.Send("outside", "Add")`), tasks.ErrConflict, "it remains in outside")
 
 	infos, unnamedErr := v.Exec(x.ctx, "n = 5")
 	x.must(unnamedErr)

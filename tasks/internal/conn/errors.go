@@ -69,12 +69,12 @@ func ReplyError(e *api.Error) error {
 	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
 		sentinel = ErrUnavailable
 	}
-	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
-		return sentinel
-	}
 	if r := e.Replay; r != nil {
 		return &rerun.Error{Err: &refusalError{sentinel: sentinel, message: wording.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
 			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, Edited: r.Edited, Resume: r.Missing}
+	}
+	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
+		return sentinel
 	}
 	return &refusalError{sentinel: sentinel, reason: e.Reason, message: wording.WithSafeAdvice(e.Message)}
 }
