@@ -252,7 +252,7 @@ func checkStoredRepairs(t *testing.T, farm *dev) {
 	})
 	checkLoopEnds(t, farm, "blocked", "succeeded", 6)
 	farm.mustFail(t, "wipe-0", loopCommand("reset", 6)...)
-	farm.mustMention(t, loopCommand("touched", 6), "warning", "x in touched1 by task meddle")
+	farm.mustMention(t, loopCommand("touched", 6), "is skipped") // the receipt of the task meddle follows that of the loop
 }
 
 // checkStoredLatecomers undoes a step whose messages have left its group. Then it resumes the queue

@@ -184,7 +184,8 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if refusal, isEdited := errors.AsType[*tasks.ReplayError](err); isEdited {
 		return refusal
 	}
-	if err != nil && !view.IsComplete(report) {
+	lacksOnlyResults := len(out.failed) > 0 && view.IsComplete(report)
+	if err != nil && !lacksOnlyResults {
 		out.reportIncomplete(report, group, t.ID != "")
 		if t.FailAfterLosses == 1 {
 			a.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")

@@ -149,7 +149,8 @@ func (r *run) parallel(s step) error {
 	} else if len(report.Messages.Failed) > 0 {
 		err = &cellError{kind: "error", message: "a message has failed"}
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Values(failures)), view.IsIDConflict) {
+	lacksOnlyResults := ofCells != nil && view.IsComplete(report)
+	if lacksOnlyResults || slices.ContainsFunc(slices.Collect(maps.Values(failures)), view.IsIDConflict) {
 		return err
 	}
 	return o.withRemedy(err, report, choice)
@@ -229,9 +230,6 @@ func (o pxOptions) firstLine(id, resume string) string {
 func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string) error {
 	mayHaveChanged := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
 	if !mayHaveChanged && o.id == "" { // the user can simply run the cell again
-		return err
-	}
-	if hasEnded := report.Loop != nil && report.Loop.State == tasks.Succeeded; hasEnded || view.IsComplete(report) { // only results are missing
 		return err
 	}
 	state, purpose := view.StepOutcome(report), "To complete the step"

@@ -49,9 +49,12 @@ func StepResumeValue(r *tasks.StepReport) string {
 // ResumeValue returns the value of --resume for some namespaces, or for none.
 func ResumeValue(names []string) string { return cmp.Or(Selection(names), NoNamespaces) }
 
-// IsComplete reports whether a plain step has taken effect everywhere. Its error can then only concern the results.
+// IsComplete reports whether a step or loop has taken effect everywhere.
 func IsComplete(r *tasks.StepReport) bool {
-	return r.Loop == nil && len(r.Unchanged)+len(r.Unknown)+len(r.Messages.Failed)+r.Messages.Due == 0
+	if r.Loop != nil {
+		return r.Loop.State == tasks.Succeeded
+	}
+	return len(r.Unchanged)+len(r.Unknown)+len(r.Messages.Failed)+r.Messages.Due == 0
 }
 
 // IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work. No
