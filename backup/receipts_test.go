@@ -22,7 +22,8 @@ func runScript(t *testing.T, c *tasks.Client, name string, rounds int) {
 	_, err = v.Step(ctx, tasks.Task{ID: "grow", Source: "x += rate"}, tasks.StepOptions{Rounds: rounds})
 	must(t, err)
 	var x int
-	if must(t, c.Namespace(name).Get(ctx, "x", &x)); x != 1+3*rounds {
+	must(t, c.Namespace(name).Get(ctx, "x", &x))
+	if x != 1+3*rounds {
 		t.Errorf("x in %s is %d, want %d", name, x, 1+3*rounds)
 	}
 }

@@ -126,10 +126,10 @@ func readLedgerFacts(r *wire.Reader) *ledgerFacts {
 
 // ledgerFacts returns a copy of the task's facts.
 func (t *TaskRecord) ledgerFacts() ledgerFacts {
-	if t.Options == nil || t.Options.ledger == nil {
+	if t.Options == nil || t.Options.remarks.get().ledger == nil {
 		return ledgerFacts{}
 	}
-	return *t.Options.ledger
+	return *t.Options.remarks.ledger
 }
 
 // Revival returns the zero value unless the task stands for a receipt.
@@ -297,7 +297,8 @@ func (t *TaskRecord) ledgerWork() ledger.Work {
 
 // nameIn returns the name of a variable or declaration in the key of an item, or "".
 func nameIn(key string) (name string, isDeclaration bool) {
-	if name, isDeclaration = strings.CutPrefix(key, "d/"); isDeclaration {
+	name, isDeclaration = strings.CutPrefix(key, "d/")
+	if isDeclaration {
 		return name, true
 	}
 	name, isVariable := strings.CutPrefix(key, variablePrefix)

@@ -114,7 +114,8 @@ func (b *ledgers) earlierAuthor(t *TaskRecord) (key, home string, x *stepRecord)
 		key, home = b.authorOf(t)
 		return key, home, nil
 	}
-	switch x = b.steps.find(k.id); {
+	x = b.steps.find(k.id)
+	switch {
 	case k.inLoop || !isChosen(k.id):
 		return "", "", nil
 	case x != nil && x.serial == k.serial && x.undone:
@@ -156,7 +157,8 @@ func (b *ledgers) adoptTask(t *TaskRecord) {
 		if keep := t.timing().Keep; keep != 0 && keep < Retention { // the manual of release 0.11 has advised a longer one for setups
 			r.Until = t.Finished + keep
 		}
-		if w.Lasts = t.link() != nil; w.Lasts && (x == nil || !x.isSingle()) {
+		w.Lasts = t.link() != nil
+		if w.Lasts && (x == nil || !x.isSingle()) {
 			r.Kind = ledger.Step
 		}
 		l := b.ledgerFor(n)

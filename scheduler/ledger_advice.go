@@ -44,8 +44,8 @@ func (v Ledgers) AnewAfterEdit(id string, namespaces []string) *Anew {
 }
 
 // CancelsTimers reports whether the removal of the namespaces must cancel timers that others have set there.
-func (a *Anew) CancelsTimers(s *State) bool {
+func (a *Anew) CancelsTimers(timersIn func(namespace string) []*TaskRecord) bool {
 	return slices.ContainsFunc(a.Remove, func(name string) bool {
-		return len(s.pendingIn(name, func(t *TaskRecord) bool { return t.IsTimerOfNamespace() && !t.isOwnMessage() })) > 0
+		return slices.ContainsFunc(timersIn(name), func(t *TaskRecord) bool { return !t.isOwnMessage() })
 	})
 }

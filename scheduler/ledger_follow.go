@@ -198,9 +198,10 @@ func (b *ledgers) followSuccess(t *TaskRecord) {
 		r = b.findOrFree(n.Name, key)
 	}
 	if r == nil {
-		if r = b.beginOwn(n, t, key, n.Version); r == nil {
-			return
-		}
+		r = b.beginOwn(n, t, key, n.Version)
+	}
+	if r == nil {
+		return
 	}
 	r.HasRun, r.At, r.Sent = true, b.counters.Clock, end.hasSent || actsOutside(t.Needs())
 	r.Request, r.Result = requestOf(t.ID, t.ReadBody(), t.Options), resultOf(t)
@@ -241,7 +242,8 @@ func (b *ledgers) followRound(n *NamespaceRecord, part *TaskRecord, x *stepRecor
 
 func resultOf(t *TaskRecord) ledger.Result {
 	r := ledger.Result{HadFiles: t.OutputFiles() != nil, Imports: len(t.Options.imports()) > 0}
-	if r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome; !r.IsLarge {
+	r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome
+	if !r.IsLarge {
 		r.Outcome = t.Outcome
 	}
 	return r
@@ -263,7 +265,7 @@ func (b *ledgers) followSubtask(t, parent *TaskRecord) {
 		b.endingOf(parent).hasSent = true
 	}
 	if t.link() == nil {
-		t.options().ledger = &ledgerFacts{author: ledger.Author(key, home)}
+		t.options().setLedgerFacts(&ledgerFacts{author: ledger.Author(key, home)})
 	}
 	if t.Namespace == "" || actsOutside(t.Needs()) {
 		b.markEscapeOf(parent, key)
@@ -282,7 +284,7 @@ func (b *ledgers) markEscapeOf(t *TaskRecord, key string) {
 func (t *TaskRecord) setEscaped() {
 	facts := t.ledgerFacts()
 	facts.escaped = true
-	t.options().ledger = &facts
+	t.options().setLedgerFacts(&facts)
 }
 
 // markEscape records that a command has had an effect that no namespace shows, such as a handler that sends

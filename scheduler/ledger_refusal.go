@@ -110,7 +110,7 @@ func (p *replay) describeFinding() string {
 		if first == nil {
 			first = f
 		}
-		if f != nil && f.Cause == first.Cause && f.Name == first.Name {
+		if f != nil && f.Reason == first.Reason && f.Name == first.Name {
 			names = append(names, namespace)
 		}
 		return true
@@ -119,7 +119,7 @@ func (p *replay) describeFinding() string {
 		return ""
 	}
 	culprit, where := title(first.Kind, first.Key), someOf(names, " and ")
-	switch first.Cause {
+	switch first.Reason {
 	case ledger.LeftOut:
 		return fmt.Sprintf("%s has run after %s had changed %s in %s, but this start of the script has not repeated that", p.title(), culprit, first.Name, where)
 	case ledger.BuiltOn:

@@ -59,7 +59,8 @@ func not[T any](f func(T) bool) func(T) bool { return func(x T) bool { return !f
 
 func (p *replay) findReceipts() {
 	for position, name := range p.c.Group {
-		if p.receipts[position] = p.find(name, p.key); p.receipts[position] != nil {
+		p.receipts[position] = p.find(name, p.key)
+		if p.receipts[position] != nil {
 			p.found++
 		}
 	}
@@ -322,7 +323,8 @@ func (p *replay) forgetLostParts(at moment) {
 		}
 		t := p.partWithReceipt(position)
 		if isWhole && t == nil && p.x != nil && !p.x.isLoop() { // it has succeeded in a namespace without items
-			if t = p.tasks.find(p.x.partID(0, position)); t != nil && (t.State != Succeeded || t.link() == nil) {
+			t = p.tasks.find(p.x.partID(0, position))
+			if t != nil && (t.State != Succeeded || t.link() == nil) {
 				t = nil
 			}
 		}
@@ -393,7 +395,8 @@ func (p *replay) restoreRecord(by string, at moment) Result {
 	c, r := p.c, p.first()
 	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
 	x.by, x.began, x.rounds, x.trace.isRestored = by, r.At, c.Rounds, true
-	if x.alone = !strings.HasSuffix(p.key, groupMark); x.alone {
+	x.alone = !strings.HasSuffix(p.key, groupMark)
+	if x.alone {
 		x.aloneAt = uint64(max(slices.IndexFunc(p.receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
 	}
 	if r := p.steps.spaceForStep(x); r.Code != OK {

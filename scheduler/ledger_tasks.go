@@ -147,7 +147,7 @@ func (b *ledgers) revive(c *Submit, r *ledger.Receipt, by *Token, at moment) *Ta
 	if c.Options != nil { // for the comparison with a repeated submission
 		o.Work, o.Queue, o.Attached, o.released = c.Options.Work, c.Options.Queue, c.Options.Attached, c.Options.Attached != nil
 	}
-	o.ledger = &ledgerFacts{Revival: revival}
+	o.setLedgerFacts(&ledgerFacts{Revival: revival})
 	record := t.append(nil)
 	b.rec.Put("t/"+t.ID, record)
 	b.retention.retainTask(t, t.retainedBytes(len(record)), at)

@@ -67,7 +67,7 @@ func (o *TaskOptions) footprint() int {
 	if o.step != nil { // the other figures leave room for o.sending, and a wave that has fitted must still fit
 		n += partMemory + textMemory(o.step.id)
 	}
-	if f := o.ledger; f != nil {
+	if f := o.remarks.get().ledger; f != nil {
 		n += partMemory + textMemory(f.author, f.Variable, f.SetID)
 	}
 	if o.place != nil {

@@ -141,7 +141,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	s.access.markCaller(t)
 	s.linkToStep(t, c, parent)
 	if c.Naming != (Naming{}) && parent == nil {
-		t.options().ledger = &ledgerFacts{Naming: c.Naming}
+		t.options().setLedgerFacts(&ledgerFacts{Naming: c.Naming})
 	}
 	if s.steps.of(t).continuesFailure(t) {
 		t.Attempt = max(t.Attempt, 1)

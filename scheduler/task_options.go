@@ -202,8 +202,8 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.race != nil {
 		w.put(optRace, o.race.append(nil))
 	}
-	if o.ledger != nil {
-		w.put(optLedger, o.ledger.append(w.scratch[:0]))
+	if facts := o.remarks.get().ledger; facts != nil {
+		w.put(optLedger, facts.append(w.scratch[:0]))
 	}
 }
 

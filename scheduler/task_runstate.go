@@ -34,15 +34,15 @@ type runState struct {
 	sending        *sending     // see task_sending.go
 	sequels        *sequels     // see task_sequels.go
 	confined       *confinement // see access_confinement.go
-	ledger         *ledgerFacts // see ledger.go
 	deployment     *Deployment  // of a live call; not stored, see deployment_calls.go
 }
 
-// remarks are rare facts about the success of a task. They share a pointer, so that the options of all
+// remarks are rare facts about a task. They share a pointer, so that the options of all
 // other tasks take less memory. They are replaced, and never changed.
 type remarks struct {
-	timers     *string  // see TimerRemark
-	duplicates []string // pairs of IDs, see DuplicateSubtasks
+	timers     *string      // see TimerRemark
+	duplicates []string     // pairs of IDs, see DuplicateSubtasks
+	ledger     *ledgerFacts // see ledger.go
 }
 
 // get returns a copy of the remarks, which can be nil.
@@ -54,11 +54,21 @@ func (r *remarks) get() remarks {
 }
 
 func (r *remarks) withTimers(text string) *remarks {
-	return &remarks{timers: &text, duplicates: r.get().duplicates}
+	c := r.get()
+	c.timers = &text
+	return &c
 }
 
 func (r *remarks) withDuplicates(pairs []string) *remarks {
-	return &remarks{timers: r.get().timers, duplicates: pairs}
+	c := r.get()
+	c.duplicates = pairs
+	return &c
+}
+
+func (o *runState) setLedgerFacts(f *ledgerFacts) {
+	c := o.remarks.get()
+	c.ledger = f
+	o.remarks = &c
 }
 
 // writeOfMessage writes the options that describe a message or a timer.
@@ -151,7 +161,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 	case optSequels:
 		o.sequels = readSequels(r)
 	case optLedger:
-		o.ledger = readLedgerFacts(r)
+		o.setLedgerFacts(readLedgerFacts(r))
 	case optNamesake:
 		o.namesake = true
 	case optTie:
@@ -174,6 +184,6 @@ func (o *runState) none() bool {
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil
-	ofDescent := o.confined != nil || o.sending != nil || o.namesake || o.ledger != nil
+	ofDescent := o.confined != nil || o.sending != nil || o.namesake
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent
 }

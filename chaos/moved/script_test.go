@@ -82,7 +82,8 @@ func TestScriptsStartAgainAfterTheLossOfTheLeader(t *testing.T) {
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
-		if interrupt(); err != nil {
+		interrupt()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if err := c.Restart(ctx, leader); err != nil {

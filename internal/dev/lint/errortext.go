@@ -53,6 +53,7 @@ var textExceptions = map[string]string{
 	"replica/taskindex.nameWorkAhead":    "the cause of a wait is a code of package waiting",
 	"scheduler.sender":                   "source.Message is a code",
 	"scheduler.recordSender":             "source.Message is a code",
+	"scheduler.missesPart":               "source.Message is a code",
 	"tasks.sortMessages":                 "source.Message is a code",
 
 	// These functions work with any wording.

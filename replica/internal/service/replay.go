@@ -20,7 +20,7 @@ func (n *Service) refuseConflict(c *route.Call, r scheduler.Result) {
 		}
 		if a != nil {
 			e.Replay = &api.Replay{Cause: r.Detail, Stop: a.Stop, Remove: a.Remove, KeepsId: a.KeepsID,
-				CancelTimers: a.CancelsTimers(s), Missing: a.Missing, Edited: r.Anew == nil}
+				CancelTimers: a.CancelsTimers(s.Timers), Missing: a.Missing, Edited: r.Anew == nil}
 		}
 	})
 	c.FailWith(e)

@@ -2,27 +2,27 @@ package ledger
 
 import "slices"
 
-// Cause is the reason why a command must not be skipped.
-type Cause uint8
+// Reason tells why a command must not be skipped.
+type Reason uint8
 
 // The causes of findings.
 const (
-	Changed Cause = iota + 1 // the culprit has changed the name since the command has run
-	LeftOut                  // the culprit has changed the name before the command, but not in the present replay
-	BuiltOn                  // the culprit has used the result of a loop that would now gain rounds
+	Changed Reason = iota + 1 // the culprit has changed the name since the command has run
+	LeftOut                   // the culprit has changed the name before the command, but not in the present replay
+	BuiltOn                   // the culprit has used the result of a loop that would now gain rounds
 )
 
 // Finding tells why the namespace does not have the content that a script expects.
 type Finding struct {
-	Cause Cause
-	Name  string // empty for BuiltOn
+	Reason Reason
+	Name   string // empty for BuiltOn
 	// The culprit is a receipt with a kind and a key, or for OtherWork a task. Key is empty if its entry is displaced.
 	Kind Kind
 	Key  string
 }
 
-func (l *Ledger) finding(cause Cause, index int, culprit uint64) *Finding {
-	f := &Finding{Cause: cause, Name: l.names[index].key}
+func (l *Ledger) finding(reason Reason, index int, culprit uint64) *Finding {
+	f := &Finding{Reason: reason, Name: l.names[index].key}
 	if r := l.at(culprit); r != nil {
 		f.Kind, f.Key = r.Kind, r.Key
 		if t := r.touchOf(index); t != nil && r.Kind == OtherWork {
@@ -40,8 +40,8 @@ func (n *name) isSuperseded(position uint64) bool {
 	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.has(position) })
 }
 
-// judge returns the cause and the position of a culprit if a name does not fit a receipt, and otherwise zeros.
-func (l *Ledger) judge(r *Receipt, index int) (Cause, uint64) {
+// judge returns the reason and the position of a culprit if a name does not fit a receipt, and otherwise zeros.
+func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
 	n, t := &l.names[index], r.touchOf(index)
 	var writer uint64
 	if index < len(r.writers) {
@@ -77,8 +77,8 @@ func (l *Ledger) Check(r *Receipt) *Finding {
 		if precedesLoop && r.touchOf(i) == nil {
 			continue
 		}
-		if cause, culprit := l.judge(r, i); cause != 0 {
-			return l.finding(cause, i, culprit)
+		if reason, culprit := l.judge(r, i); reason != 0 {
+			return l.finding(reason, i, culprit)
 		}
 	}
 	return nil
@@ -131,8 +131,8 @@ func (l *Ledger) Accept(r *Receipt) {
 		n := &l.names[i]
 		isInDoubt := n.spoiler != 0 || n.early != 0
 		if r != nil && !isInDoubt {
-			cause, _ := l.judge(r, i)
-			isInDoubt = cause != 0
+			reason, _ := l.judge(r, i)
+			isInDoubt = reason != 0
 		}
 		if isInDoubt {
 			n.accepted, n.replayed, n.early, n.spoiler = l.next-1, n.writer, 0, 0
@@ -164,7 +164,7 @@ func (l *Ledger) Successors(loop *Receipt) (later []*Receipt, f *Finding) {
 		switch {
 		case r.Kind == OtherWork:
 		case hasLastingEffect, slices.ContainsFunc(r.touches, buildsOnOlderValue):
-			f = &Finding{Cause: BuiltOn, Kind: r.Kind, Key: r.Key}
+			f = &Finding{Reason: BuiltOn, Kind: r.Kind, Key: r.Key}
 		default:
 			later = append(later, r)
 		}

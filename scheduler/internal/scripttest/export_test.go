@@ -24,7 +24,8 @@ func (f *farm) export(namespace string) *export {
 		return nil
 	}
 	for page, next, _ := f.Ledgers().ExportPage(namespace, nil, pageBytes, nil); ; {
-		if e.receipts = append(e.receipts, page...); next == nil {
+		e.receipts = append(e.receipts, page...)
+		if next == nil {
 			return e
 		}
 		page, next, _ = f.Ledgers().ExportPage(namespace, next, pageBytes, nil)
