@@ -705,6 +705,7 @@ components:
         uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
         reused_from: {type: string, description: "task that has computed the result, if --reuse has taken it from there"}
+        ran_at: {type: string, description: "if the task had expired, and stands for the receipt in its namespace: time of the original success"}
         discarded: {type: string, description: "name of one created file, if farm has not kept them"}
         notice: {type: string, description: "a remark, for example that the command has run without the sandbox, or that a removal leaves timers"}
         input: {nullable: true, description: "input of its handler or command"}
