@@ -219,6 +219,9 @@ func (b *ledgers) adoptLoop(x *stepRecord) {
 		isMethod := callsMethod(name, "", x.task.Options)
 		x.trace.escaped = x.trace.escaped || importsFarm || isMethod
 		r := &ledger.Receipt{Key: key, Kind: ledger.Loop, Order: x.serial, At: x.active, Request: requestOf(x.id, x.task.Body, x.task.Options)}
+		if !isOpen && b.tasks.find(x.partID(x.done, position)) == nil { // its command has printed no result since that part expired
+			r.Rounds, r.HasRun = x.roundsAt(position), x.hasSucceeded()
+		}
 		l := b.ledgerFor(n)
 		l.Adopt(r, &ledger.Work{Lasts: true})
 		b.adoptMark(l, n, markOf(b.steps.marksIn(name), x))
