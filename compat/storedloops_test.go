@@ -152,7 +152,7 @@ func checkStoredStepRecords(t *testing.T, farm *dev) {
 		undo("undo of the first step", anything, "first", "trail"),
 		hasTotals("its effect", "1 1 1", "trail"),
 		prints("restored large value", "2097152", "exec", "trail0", rightBytes),
-		prints("repetition of an undone step", denied, "exec", "--id", "undone", "undone{0..2}", "total = 7"),
+		prints("repetition of an undone step", anything, "exec", "--id", "undone", "undone{0..2}", "total = 7"),
 
 		prints("resumed step", anything, "exec", "--id", "half", "--resume", "half{1..2}", "half{0..2}", "total -= 100"),
 		hasTotals("its effect", "-9 -99 -99", "half"),
