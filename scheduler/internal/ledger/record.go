@@ -75,7 +75,7 @@ func (l *Ledger) choosesToLast(r *Receipt, w *Work) bool {
 // includes it. The caller must Put it.
 func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	l.place(r, version)
-	r.isOverdue = r.Order <= l.skippedAt
+	r.isOverdue = r.Order <= l.skippedAt && l.cursor < l.newest // otherwise the replay has reached it
 	r.isEarly, r.isUnordered = l.cursor < l.lastStep && !r.isOverdue, w.IsUnordered
 	if r.isEarly {
 		l.detour = span{after: l.cursor, upTo: r.position - 1}
