@@ -370,8 +370,12 @@ func (f *farm) submitAll(c command, step string, names, ids []string) (values st
 			return "", &refusal{scheduler.Result{Code: scheduler.Conflict, Detail: "the task exists with different work"}}
 		}
 	}
-	if err := f.await(); err != nil {
-		return "", err
+	// A skipped command waits for nothing, so the work of a killed client can outlast several of them.
+	isSkipped := !slices.ContainsFunc(ids, f.IsLive) && !c.has(pass) && !c.has(collect)
+	if !isSkipped {
+		if err := f.await(); err != nil {
+			return "", err
+		}
 	}
 	for _, id := range ids {
 		t := f.Task(id)

@@ -348,7 +348,7 @@ func (h *history) doRightWork() {
 		h.renameAll()
 	case 1:
 		if last.rounds > 0 {
-			last.rounds += 2
+			last.rounds, h.hasEnded = last.rounds+2, false
 			h.isRightWork = h.isRightWork && (s.prefix == "c" || s.analyses == nil) // they run again, but their IDs belong to the originals
 			h.events = append(h.events, "more rounds")
 		}
