@@ -13,7 +13,7 @@ import (
 // shifted lists the fields that hold log times. ShiftTimes converts them.
 var shifted = []string{
 	"Task.submitted", "Task.started", "Task.finished", "Task.not_before", "Task.deadline", "Job.created", "Job.finished", "Schedule.created",
-	"Namespace.created", "Namespace.changed", "Version.made", "Step.began", "Step.active", "Step.stored_at",
+	"Namespace.created", "Namespace.changed", "Version.made", "Step.began", "Step.active", "Step.stored_at", "Task.ran_at", "Step.ran_at", "History.ran_at",
 	"Overview.time", "Overview.start", "QueueActivity.oldest", "FailureGroup.newest", "WaitingGroup.oldest",
 	"AttemptSpans.time", "AttemptSpans.complete", "AttemptSpan.assigned", "AttemptSpan.started", "AttemptSpan.ended",
 	"Task.checkpoint_saved", "WorkerInfo.ends", "SetAside.until", "Deployment.created", "Task.unused_start", "QueueActivity.oldest_due",
@@ -29,7 +29,7 @@ var notShifted = []string{
 	"JobLimits.timeout", "JobLimits.memory", "CopiesReport.lacking_for",
 	"Submit.memory", "Submit.duration", "Resources.memory", "WorkerInfo.used_memory",
 	"FileID.created", "Task.took", "Task.cpu", "Task.peak_memory", "Usage.cpu", "Usage.peak_memory", "Job.cpu_micros", "Job.peak_memory", "Job.extra_time",
-	"SlowStep.bytes", "Submit.linger", "Step.store_every", "Step.age", "Step.round_time",
+	"SlowStep.bytes", "Submit.linger", "Step.store_every", "Step.round_time",
 }
 
 // TestShiftTimes sets every signed number in every answer, and checks that ShiftTimes changes
