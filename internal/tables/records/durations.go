@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"fmt"
 	"math/big"
 	"regexp"
@@ -67,6 +68,48 @@ func (c *converter) unitOf(cell Cell) time.Duration {
 		return time.Nanosecond
 	}
 	return c.unit
+}
+
+// findNanoseconds finds the columns of durations that a release up to 0.11 has written, as plain nanoseconds. The file
+// has farm's form, the column has the very name that farm gives it, and one of its numbers is too large for another unit.
+func (b *tableReader) findNanoseconds(rows []row) {
+	const leastDigits = 9 // 100 ms; as milliseconds, that is more than a day
+	if b.conv.unit != 0 || b.header != 1 || (b.separator != ',' && b.separator != '\t' && len(b.columns) > 1) {
+		return
+	}
+	for i := range b.columns {
+		col := &b.columns[i]
+		if col.typ == nil || !col.typ.isDuration() || !b.hasOwnName(col) {
+			continue
+		}
+		isLarge, isPlain := false, true
+		for _, r := range rows {
+			text := cellAt(r.cells, i).Text
+			isLarge = isLarge || len(strings.TrimPrefix(text, "-")) >= leastDigits
+			isPlain = isPlain && (text == "" || isWholeNumber(text))
+		}
+		col.nanoseconds = isLarge && isPlain
+	}
+}
+
+// hasOwnName reports whether a Table would give a column this name, if it wrote values of the work's type.
+func (b *tableReader) hasOwnName(col *column) bool {
+	switch b.typ.Kind {
+	case Struct:
+		f := b.typ.field(col.name)
+		return f != nil && col.name == cmp.Or(f.Tag, f.Name)
+	case List:
+		return b.numbered
+	case Map:
+		return true
+	}
+	return b.isOwnColumn()
+}
+
+// isWholeNumber reports whether a text is an integer as Go writes it.
+func isWholeNumber(s string) bool {
+	n, err := strconv.ParseInt(s, 10, 64)
+	return err == nil && strconv.FormatInt(n, 10) == s
 }
 
 // appendDuration adds the nanoseconds of a text that is not empty.

@@ -127,7 +127,7 @@ func (t *Type) unfit(value []byte) ([]byte, *Type) {
 // fitter converts JSON records for the type of the function. The records of a file follow the rules of tables. Arguments
 // can be partial, so there a key or value that does not reach the function gets only a note.
 type fitter struct {
-	scanner
+	lookahead
 	r     *Reader
 	whole *Type // of a record that is a list
 	typ   *Type // of other records
@@ -142,12 +142,10 @@ type fitter struct {
 	hasUnreadKey    bool   // some key has filled no field
 	failure         string // the note about the first record that its function cannot read
 
-	held    []Record // records that the scanner has returned before their turn
-	heldErr error    // the error that follows them
-	record  Record   // the current one
-	path    []step   // to the current part of it
-	misfit  string   // the cause why it does not fit, or ""
-	fileErr error    // a cause that concerns all records
+	record  Record // the current record
+	path    []step // to the current part of it
+	misfit  string // the cause why it does not fit, or ""
+	fileErr error  // a cause that concerns all records
 
 	known    map[*Field]*knownKeys // by the first field of a struct
 	similar  map[similarKey]keyUse
@@ -164,7 +162,7 @@ type fitter struct {
 
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
-		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, conv: newConverter(o),
+		lookahead: lookahead{scanner: values}, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, conv: newConverter(o),
 		strict: o.Strict, partial: o.Partial, setsPrivate: o.SetsPrivate,
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
 		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, settled: map[*Field]bool{},
@@ -175,32 +173,6 @@ func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	}
 	f.conv.numbers.usual = allFloats
 	return f
-}
-
-// hold reads a further record into held, and reports whether there is one.
-func (f *fitter) hold() bool {
-	if f.heldErr != nil {
-		return false
-	}
-	rec, err := f.scanner.next()
-	if err != nil {
-		f.heldErr = err
-		return false
-	}
-	f.held = append(f.held, rec)
-	return true
-}
-
-// take returns the first held record, or else the next one of the scanner.
-func (f *fitter) take() (rec Record, err error) {
-	if len(f.held) > 0 {
-		rec, f.held = f.held[0], f.held[1:]
-		return rec, nil
-	}
-	if f.heldErr == nil {
-		rec, f.heldErr = f.scanner.next()
-	}
-	return rec, f.heldErr
 }
 
 func (f *fitter) next() (Record, error) {

@@ -24,10 +24,12 @@ type jsonReader struct {
 func (r *Reader) openJSON(t *scan.Text, format Format, o *ReaderOptions) (scanner, error) {
 	j := &jsonReader{r: r, o: o}
 	j.split = j.isSequence(t, format)
+	hasLines := !j.split && cmp.Or(o.Format, FormatOf(r.name)) == Lines && !isIndented(t)
 	var err error
 	if j.values, err = t.Values(o.Codecs, j.split); err != nil {
 		return nil, err
 	}
+	j.values.HasLines = hasLines
 	j.values.Advice = func(line []byte) string { return formatAdvice(line, o.Type) }
 	if cmp.Or(o.JSONType, o.Type).Kind == Any {
 		return j, nil
@@ -37,9 +39,22 @@ func (r *Reader) openJSON(t *scan.Text, format Format, o *ReaderOptions) (scanne
 	return f, nil
 }
 
+// isIndented reports whether the first line of a text only opens a value, as jq writes it.
+func isIndented(t *scan.Text) bool {
+	line, _, _ := t.PeekLine() // the parser returns its error
+	return len(bytes.Trim(line, blank+"{[")) == 0
+}
+
 func (j *jsonReader) next() (Record, error) {
 	for {
 		value, line, err := j.values.Next()
+		if broken, ok := errors.AsType[scan.BrokenLineError](err); ok && !j.o.Partial {
+			line, cause := broken.Line, broken.Err.Error()
+			if keep, _, err := j.r.settleUnfit(unfitRow, line, cause); keep || err != nil {
+				return Record{j.r.failedInput(j.o.Type, line, cause), line}, err
+			}
+			continue
+		}
 		if err != nil {
 			return Record{}, j.finish(err)
 		}
@@ -50,7 +65,7 @@ func (j *jsonReader) next() (Record, error) {
 		}
 		keep, fails, err := j.r.settleUnfit(emptyRow, line, "is null, as for a failed input of an earlier job")
 		if fails {
-			value = appendUnfit(nil, j.o.Type, line, "is null")
+			value = j.r.failedInput(j.o.Type, line, "is null")
 		}
 		if keep || err != nil {
 			return Record{value, line}, err

@@ -34,6 +34,7 @@ func TestLayouts(t *testing.T) {
 		// Comments and headers.
 		{text: "# gauge, daily\nday,level\nmon,1.5\n", want: `{"day":"mon","level":"1.5"}`, says: "begins on line 2"},
 		{text: "# one; two; three\n# four; five; six\n#7;8;9\na,b\n1,2\n", want: `{"a":"1","b":"2"}`, says: "begins on line 4"},
+		{text: "\ufeff\"a\",\"b\"\n1,2\n\ufeff\"a\",\"b\"\n3,4\n", want: `{"a":"1","b":"2"} {"a":"3","b":"4"}`},
 		{text: "# x,y\n1,2\n", want: `{"# x":"1","y":"2"}`},
 		{text: "#,name\nx,ann\n", want: `{"#":"x","name":"ann"}`},
 		{text: "##VCF\n#CHROM\tPOS\nX\t1\n", want: `{"#CHROM":"X","POS":"1"}`, says: "begins on line 2"},

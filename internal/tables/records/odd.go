@@ -3,7 +3,9 @@ package records
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -98,6 +100,14 @@ func (r *Reader) settleUnfit(kind oddKind, line int, cause string) (keep, fails 
 	return true, true, nil
 }
 
+// failedInput returns an input that fails, in the place of a whole record of a type.
+func (r *Reader) failedInput(t *Type, line int, cause string) []byte {
+	if r.command != nil {
+		return r.command.FailingInput(fmt.Sprintf("line %d %s", line, cause))
+	}
+	return appendUnfit(nil, t, line, cause)
+}
+
 // appendUnfit appends JSON that a function refuses for a type. It contains the cause, which thus
 // shows in the failed input. Workers of every release fail such an input.
 func appendUnfit(b []byte, t *Type, line int, cause string) []byte {
@@ -129,7 +139,7 @@ func (b *tableReader) classify(r *row) (kind oddKind, cause string) {
 		return joinedRow, "has quotation marks or a carriage return that join several full rows into one (--no-quotes reads the marks as text)"
 	case isRemark(r.cells, len(b.columns)):
 		return commentRow, "looks like a comment (" + r.text() + ")"
-	case isTotal(r.cells) && b.isLast():
+	case isTotal(r.cells) && (b.hasSums || b.isLast()):
 		return totalsRow, "looks like a row of totals (" + r.text() + ")"
 	case isFirst && b.hasUnits:
 		return unitsRow, fmt.Sprintf("has words above numbers (%s), such as units, or names for --header %d", r.text(), r.line)
@@ -225,7 +235,11 @@ func looksOdd(cells []Cell, names []string) bool {
 // repeatsHeader reports whether a row equals the header, as in files that cat has joined.
 func (b *tableReader) repeatsHeader(r *row) bool {
 	names := b.headerRow.cells
-	if len(names) == 0 || strings.TrimPrefix(r.cells[0].Text, "\ufeff") != names[0].Text {
+	first, hasMark := strings.CutPrefix(r.cells[0].Text, "\ufeff")
+	if hasMark { // it has hidden the quotation marks from the parser
+		first = strings.Trim(first, `"`)
+	}
+	if len(names) == 0 || first != names[0].Text {
 		return false
 	}
 	for i := 1; i < max(len(names), len(r.cells)); i++ {
@@ -261,6 +275,46 @@ func isTotal(cells []Cell) bool {
 	label := strings.TrimSuffix(cells[i].Text, ":")
 	hasDigit := func(c Cell) bool { return strings.ContainsAny(c.Text, "0123456789") }
 	return slices.ContainsFunc(totalLabels, func(s string) bool { return strings.EqualFold(s, label) }) && slices.ContainsFunc(cells[i+1:], hasDigit)
+}
+
+// findSums reports whether a row with the label of a total proves to be one: in some column it has the sum
+// of the rows since the previous total, or up to the next one.
+func findSums(rows []row) bool {
+	start := 0
+	for i := range rows {
+		if !isTotal(rows[i].cells) {
+			continue
+		}
+		below := rows[i+1:]
+		if n := slices.IndexFunc(below, func(r row) bool { return isTotal(r.cells) }); n >= 0 {
+			below = below[:n]
+		}
+		for column, c := range rows[i].cells {
+			if isSumOf(c, rows[start:i], column) || isSumOf(c, below, column) {
+				return true
+			}
+		}
+		start = i + 1
+	}
+	return false
+}
+
+// isSumOf reports whether a cell is the sum of several numbers in a column of rows, with one of the decimal signs.
+func isSumOf(total Cell, rows []row, column int) bool {
+	const tolerance = 1e-9 // for the rounding of floats
+	return slices.ContainsFunc([]byte{'.', ','}, func(sign byte) bool {
+		value := func(c Cell) float64 {
+			text, _ := (&notation{decimal: sign}).json(c.Text, &Type{Kind: Float}) // other cells count as 0
+			x, _ := strconv.ParseFloat(text, 64)
+			return x
+		}
+		want, sum, terms := value(total), 0.0, 0
+		for i := 0; want != 0 && i < len(rows); i++ {
+			x := value(cellAt(rows[i].cells, column))
+			sum, terms = sum+x, terms+boolInt(x != 0)
+		}
+		return terms > 1 && math.Abs(sum-want) <= tolerance*math.Abs(want)
+	})
 }
 
 // isLast reports whether only empty rows and notes of one cell follow the latest row, or else the header of another table.
@@ -303,18 +357,29 @@ func (b *tableReader) joinsRows(r *row) bool {
 
 // learnQuoting finds out from the first rows what quotation marks mean in a CSV or TSV file.
 func (b *tableReader) learnQuoting(rows []row) {
-	b.marks = !quotesNeedlessly(rows, b.headerRow.texts())
 	b.hasBareCells = slices.ContainsFunc(b.headerRow.cells, isBare)
+	if filled := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.empty() }); b.hasBareCells && looksLikeUnits(filled) {
+		isMarked := !slices.ContainsFunc(filled[0].cells, isBare)
+		rows = filled[boolInt(isMarked):]
+	}
+	b.marks = !quotesNeedlessly(rows, b.headerRow.texts())
 	for _, r := range rows {
 		b.hasBareCells = b.hasBareCells || slices.ContainsFunc(r.cells, isBare)
 	}
 }
 
+// unitsRows is the number of rows that show words above numbers.
+const unitsRows = 3
+
+// looksLikeUnits reports whether findUnits can be true for some work, judging by the first rows with values.
+func looksLikeUnits(rows []row) bool {
+	return len(rows) >= unitsRows && !slices.ContainsFunc(rows[0].cells, isValue) && rows[0].standsAboveValues(rows[1:unitsRows])
+}
+
 // findUnits reports whether the first of the rows has only words, and one of them stands above numbers.
 // A column that the work takes as a string can hold any word.
 func (b *tableReader) findUnits(rows []row) bool {
-	const leastBelow = 2 // rows that show what a column holds
-	if b.header == 0 || len(rows) <= leastBelow || slices.ContainsFunc(rows[0].cells, isValue) {
+	if b.header == 0 || len(rows) < unitsRows || slices.ContainsFunc(rows[0].cells, isValue) {
 		return false
 	}
 	for i := range min(len(rows[0].cells), len(b.columns)) {

@@ -159,3 +159,17 @@ func TestMissingColumnsAndKeys(t *testing.T) {
 		c.run(t)
 	}
 }
+
+func TestTotalsThatAreNotLast(t *testing.T) {
+	const typ = "struct{X float64}{}"
+	skipping := ReaderOptions{Rows: rules(t, "totals=skip")}
+	for _, c := range []example{
+		{text: "n,x\na,0.1\nb,0.2\nTotal,0.3\nMean,0.15\n", want: `{"X":0.1} {"X":0.2}`, says: "line 4 looks like a row of totals"},
+		{text: "n;x\nTotal;4,0\na;1,5\nb;2,5\n", says: "line 2 looks like a row of totals"},
+		{text: "n,x\na,1\nb,2\nTotal,3\nc,4\nd,5\nTotal,9\nGrand total,12\n", o: skipping, want: `{"X":1} {"X":2} {"X":4} {"X":5}`, says: "left out 3"},
+		{text: "n,x\nBP,1\nShell,2\nTotal,4\nYPF,4\n", want: `{"X":1} {"X":2} {"X":4} {"X":4}`},
+	} {
+		c.name, c.typ = "t.csv", typ
+		c.run(t)
+	}
+}

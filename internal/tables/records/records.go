@@ -80,7 +80,7 @@ type ReaderOptions struct {
 	Zero         []string              // the fields that are zero where the file has no value for them
 	Rows         RowRules
 	Partial      bool // the JSON is an argument, in which null and missing keys leave zeros
-	FailsUnfit   bool // a record that does not fit Type becomes an input that the function refuses, instead of an error
+	FailsUnfit   bool // a record that does not fit Type becomes an input that fails, instead of an error
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the command needs.
 	Arguments func(columns []string) []string
@@ -90,6 +90,12 @@ type ReaderOptions struct {
 type Command interface {
 	// Mentions reports whether a placeholder has the name of a column.
 	Mentions(column string) bool
+	// Check returns an error if a record gives no command line.
+	Check(record json.RawMessage) error
+	// FailingInput returns an input that fails with a cause, and does not start the command.
+	FailingInput(cause string) json.RawMessage
+	// IsFailing reports whether a record comes from FailingInput.
+	IsFailing(record json.RawMessage) bool
 }
 
 // Arrays determines the meaning of a JSON array at the top level of a file.
@@ -153,6 +159,7 @@ type Reader struct {
 	notes []string
 	rules []string // see Rules
 
+	command    Command
 	rowRules   RowRules
 	skipped    int // number of the rows that these rules have left out
 	failsUnfit bool
@@ -179,17 +186,21 @@ func at(line int, format string, args ...any) error { return scan.Errorf(line, f
 // NewReader detects the format of in and returns a reader of its records. name is the path
 // of the file. It appears in messages, and its extension can determine the format.
 func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
-	r := &Reader{name: name, survey: o.Survey.file(name), dates: o.Dates, rowRules: o.Rows}
+	r := &Reader{name: name, survey: o.Survey.file(name), dates: o.Dates, rowRules: o.Rows, command: o.Command}
 	o.Type, o.JSONType = o.Type.withZeros(o.Zero), o.JSONType.withZeros(o.Zero)
 	if o.Type == nil {
 		o.Type = &Type{Kind: Any}
 	} else if o.Command == nil {
 		o.GoValues = true
 	}
-	r.failsUnfit = o.FailsUnfit && o.Command == nil && o.Type.Kind != Any && !o.Type.takesJSON()
+	canRefuse := o.Command != nil || (o.Type.Kind != Any && !o.Type.takesJSON())
+	r.failsUnfit = o.FailsUnfit && canRefuse
 	var err error
 	if r.parse, err = r.open(in, &o); err != nil {
 		return nil, r.wrap(errors.Join(err, r.Close()))
+	}
+	if _, skipsUnfit := o.Rows[unfitRow]; o.Command != nil && (skipsUnfit || r.failsUnfit) {
+		r.parse = &lineChecker{lookahead: lookahead{scanner: r.parse}, r: r}
 	}
 	return r, nil
 }

@@ -118,8 +118,8 @@ func TestJSON(t *testing.T) {
 
 		{name: "a.jsonl", text: "1\n2\nthree\n4\n", want: "1\n2\n", err: `a.jsonl: input line 3 is not JSON: "three"`},
 		{name: "a.jsonl", text: "1 2\n", err: "line 1 is not JSON"},
-		{name: "a.jsonl", text: "{\"a\":1}\n{\"a\":\n{\"a\":3}\n", want: "{\"a\":1}\n", err: "line 2 is not JSON: the file ends inside a value"},
-		{name: "a.jsonl", text: "{\"a\":1\n{\"a\":2}\n", err: "line 2 is not JSON: \"{\\\"a\\\":2}\": invalid character '{'"},
+		{name: "a.jsonl", text: "{\"a\":1}\n{\"a\":\n{\"a\":3}\n", want: "{\"a\":1}\n", err: `line 2 is not JSON: "{\"a\":": it ends inside a value`},
+		{name: "a.jsonl", text: "{\"a\":1\n{\"a\":2}\n", err: `line 1 is not JSON: "{\"a\":1": it ends inside a value`},
 		{name: "a.json", text: "[\n {\"a\": 1},\n {\"a\": 3,},\n {\"a\": 4}\n]\n", want: "{\"a\": 1}\n", err: "line 3 is not JSON"},
 		{name: "a.json", text: "[1,\n2,\n]", want: "1\n2\n", err: "line 2 is not JSON"},
 		{name: "a.json", text: "[1\n2]", want: "1\n", err: "line 2 is not JSON"},

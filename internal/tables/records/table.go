@@ -49,6 +49,7 @@ type tableReader struct {
 	literal        bool // "" in the header is a name
 	hasBareCells   bool // some cell has no quotation marks
 	hasUnits       bool // the first row has words above numbers
+	hasSums        bool // each row with the label of a total is one, and not only the last
 
 	misfit string          // the cause why the current row does not fit, or ""
 	begun  bool            // a row has been classified
@@ -66,6 +67,8 @@ type column struct {
 	sparse  bool   // its empty cells are omitted
 	base64  bool   // its texts are bytes in base64
 	style   style
+
+	nanoseconds bool // see findNanoseconds
 }
 
 func (r *Reader) newTable(rows rowReader, o *ReaderOptions) *tableReader {
@@ -111,6 +114,7 @@ func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, e
 	}
 	r.about = b.describe()
 	if b.literal {
+		b.findNanoseconds(rows)
 		return b, b.findBase64(rows)
 	}
 	return b, nil
@@ -142,6 +146,7 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 	}
 	b.learn(rows)
 	b.findSparse(rows)
+	b.hasSums = findSums(rows)
 	b.hasUnits = b.findUnits(withoutEmpty(rows))
 	b.noteTrimmedNames(names)
 	return nil
@@ -368,7 +373,7 @@ func (b *tableReader) next() (Record, error) {
 		keep, failure, err := b.admit(&r)
 		switch {
 		case keep && failure != "":
-			out = appendUnfit(nil, b.typ, r.line, failure)
+			out = b.r.failedInput(b.typ, r.line, failure)
 		case keep:
 			out, err = b.convert(&r)
 		}
@@ -435,7 +440,7 @@ func (b *tableReader) convertVoid(r *row, out []byte) ([]byte, error) {
 	keep, fails, err := b.r.settleUnfit(emptyRow, r.line, noValues)
 	switch {
 	case fails:
-		return appendUnfit(nil, b.typ, r.line, noValues), nil
+		return b.r.failedInput(b.typ, r.line, noValues), nil
 	case keep:
 		return out, nil
 	}
@@ -549,6 +554,9 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) []byte {
 	before := out
 	c, col := r.cells[i], &b.columns[i]
 	b.noteCell(r.line, c, col)
+	if col.nanoseconds && isWholeNumber(c.Text) {
+		c.Kind, c.Nanoseconds = NumberCell, true
+	}
 	if col.typ.Kind == Time && col.style.dates == 0 && b.conv.needsOrder(c.Text) {
 		b.lookAhead(i)
 	}

@@ -277,6 +277,11 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 		cells[i] = Cell{Text: name, quoted: quoted}
 	}
 	w.row(cells)
+	hasUnits, err := t.beginsLikeUnits()
+	if err != nil {
+		return 0, err
+	}
+	isFirst := true
 	err = t.Each(func(r TableRow) error {
 		for i, value := range r.Values {
 			c, s := CellOf(value), t.Schema(i)
@@ -289,7 +294,9 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 		}
 		isEmpty := !slices.ContainsFunc(cells, hasText)
 		hasOnlyTexts := !slices.ContainsFunc(cells, func(c Cell) bool { return c.Kind != TextCell })
-		if (isEmpty && hasOnlyTexts) || looksOdd(cells, names) { // see tableReader.isMarked
+		isLikeUnits := isFirst && hasUnits && !isEmpty
+		isFirst = isFirst && isEmpty
+		if (isEmpty && hasOnlyTexts) || looksOdd(cells, names) || isLikeUnits { // see tableReader.isMarked
 			for i := range cells {
 				cells[i].quoted = cells[i].Kind != NullCell
 			}
@@ -301,6 +308,34 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 		return nil
 	})
 	return w.escaped, errors.Join(err, w.out.Flush())
+}
+
+// beginsLikeUnits reports whether a Reader may take the first row with values for a row of units. Below
+// a quoted header, quotation marks would not help, because other programs put them around all texts.
+func (t *Table) beginsLikeUnits() (bool, error) {
+	if names := t.Columns(); !isPlainHeader(names) || slices.Equal(names, []string{valueColumn}) {
+		return false, nil
+	}
+	var rows []row
+	size := 0
+	err := t.Each(func(tr TableRow) error {
+		var r row
+		for _, value := range tr.Values {
+			r.cells = append(r.cells, Cell{Text: CellOf(value).Text})
+		}
+		if !r.empty() {
+			rows = append(rows, r)
+		}
+		size += len(tr.Record)
+		if len(rows) == unitsRows || size > sampleBytes {
+			return io.EOF
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	return looksLikeUnits(rows), nil
 }
 
 // isPlainHeader reports whether a Reader takes the names for a header even without quotation

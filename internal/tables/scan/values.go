@@ -28,13 +28,22 @@ type SyntaxError struct {
 func (e *SyntaxError) Error() string { return e.Err.Error() }
 func (e *SyntaxError) Unwrap() error { return e.Err }
 
+// BrokenLineError is the error for a line of JSON Lines that is no JSON. The reading can go on after it.
+type BrokenLineError struct{ *LineError }
+
+func (e BrokenLineError) Unwrap() error { return e.LineError }
+
 // Values reads JSON values.
 type Values struct {
 	// Advice returns a way to read a line that does not even begin like JSON.
 	Advice func(line []byte) string
+	// HasLines means that each line is a value, as far as anything shows. Next keeps it up to date.
+	HasLines bool
 
+	codecs Codecs
 	t      *Text
 	parser JSONDecoder
+	begun  bool   // Next has returned a value
 	split  bool   // the values are the elements of the arrays at the top
 	inside bool   // the parser is inside such an array
 	block  []byte // its spare capacity is the space for the next short values
@@ -46,7 +55,7 @@ func (t *Text) Values(codecs Codecs, split bool) (*Values, error) {
 		return nil, errNoCodecs
 	}
 	filtered := newText(transform.NewReader(drain{t}, &pythonFilter{}), t.line, t.limit)
-	return &Values{t: filtered, parser: codecs.JSON(filtered), split: split}, nil
+	return &Values{t: filtered, codecs: codecs, parser: codecs.JSON(filtered), split: split}, nil
 }
 
 // drain reads a Text without keeping a window.
@@ -65,7 +74,7 @@ func (v *Values) Next() (value []byte, line int, err error) {
 	}
 	value, err = v.parser.ReadValue()
 	if err != nil {
-		return nil, 0, v.explain(err)
+		return nil, 0, v.refuse(err)
 	}
 	text := v.t.upTo(v.parser.InputOffset())
 	v.t.take(len(text) - len(value))
@@ -74,7 +83,8 @@ func (v *Values) Next() (value []byte, line int, err error) {
 		return nil, 0, TooLong(line, v.t.limit)
 	}
 	v.t.take(len(value))
-	if v.t.line > line {
+	isOneLine := v.t.line == line
+	if !isOneLine {
 		var compact bytes.Buffer
 		_ = json.Compact(&compact, value) // it is valid
 		value = compact.Bytes()
@@ -84,7 +94,41 @@ func (v *Values) Next() (value []byte, line int, err error) {
 	if v.split {
 		return value, line, nil
 	}
-	return value, line, v.checkLineEnd(value)
+	err = v.checkLineEnd(value)
+	v.HasLines = isOneLine && (v.HasLines || (!v.begun && err == nil))
+	v.begun = true
+	if err != nil {
+		return nil, 0, v.skipBroken(err)
+	}
+	return value, line, nil
+}
+
+// refuse returns the error for a value that the parser cannot read.
+func (v *Values) refuse(err error) error {
+	if _, isSyntax := errors.AsType[*SyntaxError](err); !isSyntax || !v.HasLines {
+		return v.explain(err)
+	}
+	at, _ := v.t.PeekPast(0, blank)
+	v.t.take(at)
+	line := bytes.TrimSpace(v.restOfLine()) // the parser may have taken the next lines for the rest of a cut one
+	_, cause := v.codecs.JSON(bytes.NewReader(line)).ReadValue()
+	if cause == nil || errors.Is(cause, io.ErrUnexpectedEOF) {
+		cause = errors.New("it ends inside a value, so it may be incomplete")
+	}
+	return v.skipBroken(Errorf(v.t.line, "is not JSON: %.60q: %v%s", line, cause, v.advice(line)))
+}
+
+// skipBroken lets the parser begin again after the current line, which has an error, if each line is a value.
+func (v *Values) skipBroken(err error) error {
+	cause, _ := errors.AsType[*LineError](err)
+	_, n, readErr := v.t.PeekLine()
+	if !v.HasLines || readErr != nil {
+		return err
+	}
+	v.t.Skip(n)
+	v.t.ahead, v.t.taken = 0, 0
+	v.parser = v.codecs.JSON(v.t)
+	return BrokenLineError{cause}
 }
 
 // passBrackets reads the ends and the beginnings of the arrays whose elements are the values.

@@ -150,7 +150,7 @@ func TestWorkChoosesPartsOrTheWhole(t *testing.T) {
 }
 
 // mentionsAll is a command that names every column.
-type mentionsAll struct{}
+type mentionsAll struct{ records.Command }
 
 func (mentionsAll) Mentions(string) bool { return true }
 

@@ -155,7 +155,7 @@ func wantOutcome(t *testing.T, got, lines, message string) {
 }
 
 // wholeRow is a command that takes all values of a row.
-type wholeRow struct{}
+type wholeRow struct{ records.Command }
 
 func (wholeRow) Mentions(string) bool { return false }
 

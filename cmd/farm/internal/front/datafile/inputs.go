@@ -342,7 +342,7 @@ func CheckJSON(text string) error {
 	if json.Valid(scan.WithoutPythonWords([]byte(text))) {
 		return usage.Errorf(`%s is not JSON: write "NaN", "+Inf" or "-Inf" in double quotes`, console.QuoteStart(text))
 	}
-	o := records.ReaderOptions{Format: records.Lines, Codecs: codecs.All{}, MaxRecord: 2 * len(text)}
+	o := records.ReaderOptions{Format: records.Lines, Codecs: codecs.All{}, MaxRecord: 2 * len(text), Partial: true}
 	r, err := records.NewReader(strings.NewReader(text), records.Stdin, o)
 	for err == nil {
 		_, err = r.Next()

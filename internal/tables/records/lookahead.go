@@ -1,0 +1,34 @@
+package records
+
+// lookahead lets a reader see records before their turn.
+type lookahead struct {
+	scanner scanner
+	held    []Record // records that the scanner has returned before their turn
+	heldErr error    // the error that follows them
+}
+
+// hold reads a further record into held, and reports whether there is one.
+func (l *lookahead) hold() bool {
+	if l.heldErr != nil {
+		return false
+	}
+	rec, err := l.scanner.next()
+	if err != nil {
+		l.heldErr = err
+		return false
+	}
+	l.held = append(l.held, rec)
+	return true
+}
+
+// take returns the first held record, or else the next one of the scanner.
+func (l *lookahead) take() (rec Record, err error) {
+	if len(l.held) > 0 {
+		rec, l.held = l.held[0], l.held[1:]
+		return rec, nil
+	}
+	if l.heldErr == nil {
+		rec, l.heldErr = l.scanner.next()
+	}
+	return rec, l.heldErr
+}
