@@ -34,6 +34,9 @@ type Folder struct {
 // a path before its last slash, and a fixed word after a folderOption, as in -o reports. Any other word may be something
 // that the command creates, so it only tells that the line names such a folder itself too. A line with mkdir expects no folders.
 func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error) {
+	if IsFailing(input) {
+		return nil, nil
+	}
 	line, err := t.fill(input, number)
 	if err != nil {
 		return nil, err

@@ -260,6 +260,9 @@ type word struct {
 // Expand returns the arguments for an input, which is any JSON value. number is its position, counted
 // from 1. If the line does not need an input, null and an empty input add no argument.
 func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error) {
+	if args := failingLine(input); args != nil {
+		return args, Check(args)
+	}
 	line, err := t.fill(input, number)
 	if err != nil {
 		return nil, err
@@ -283,7 +286,7 @@ func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error)
 // Preview returns a line for a shell that has the same effect as the arguments from Expand.
 func (t *Template) Preview(input json.RawMessage, number int64) (string, error) {
 	args, err := t.Expand(input, number)
-	if err != nil || t.language == nil {
+	if err != nil || t.language == nil || IsFailing(input) {
 		return Quote(args), err
 	}
 	line, err := t.fill(input, number)

@@ -61,6 +61,18 @@ func (c commandWith) Mentions(column string) bool {
 	return c.template.Mentions(column) || c.attached.mention(column)
 }
 
+// Check implements records.Command.
+func (c commandWith) Check(record json.RawMessage) error {
+	_, err := c.template.Expand(record, 1)
+	return err
+}
+
+// FailingInput implements records.Command.
+func (commandWith) FailingInput(cause string) json.RawMessage { return argv.FailingInput(cause) }
+
+// IsFailing implements records.Command.
+func (commandWith) IsFailing(record json.RawMessage) bool { return argv.IsFailing(record) }
+
 func (c commandWith) needsInput() bool {
 	return c.template.NeedsInput() || c.attached.any((*argv.Path).NeedsInput)
 }
@@ -79,6 +91,9 @@ func (c commandWith) columns(all []string) []string {
 
 // filesOfInput returns the files that --files and --attach give to an input. It is the InputFiles of the map.
 func (o *jobOptions) filesOfInput(input json.RawMessage) (paths []string, err error) {
+	if argv.IsFailing(input) {
+		return nil, nil
+	}
 	if filesOf := o.inputs.sweep.filesOf; filesOf != nil {
 		if paths, err = filesOf(input); err != nil {
 			return nil, err

@@ -105,6 +105,9 @@ func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage
 	}
 	atInput := func(err error) error { return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err)) }
 	if _, err := o.template.Expand(input, position+1); err != nil {
+		if position > 0 && !o.inputs.sweep.given() {
+			err = fmt.Errorf("%w; --rows unfit=skip leaves out such records", err)
+		}
 		return atInput(err)
 	}
 	switch err := o.checkSpelling(input); {
