@@ -50,7 +50,7 @@ func (f commandFarm) testShells(t *testing.T) {
 func (f commandFarm) testRemainingProcesses(t *testing.T) {
 	// The writer begins only when the first process is gone.
 	f.run(t, "late\n", "run --shell --", "(while kill -0 $$ 2>&-; do sleep 0.05; done; sleep 0.2; echo {}) &").check(t, 0, "late\n", "")
-	f.run(t, "up\n", "run --timeout 3s --shell --", "sleep 1000 & echo {}").has(t, exitFailed, "unfinished processes", "kill $!")
+	f.run(t, "up\n", "run --timeout 3s --shell --", "sleep 1000 & echo {}").prints(t, "up\n")
 	f.run(t, "up\n", "run --shell --", "sleep 1000 & echo {}; kill $!").check(t, 0, "up\n", "")
 }
 

@@ -45,7 +45,7 @@ type Command struct {
 // Linger is the time that the other processes of a command get when the first one has ended. They can still be writing its
 // output, as a compressor does. The zero value stops them at once.
 type Linger struct {
-	Idle time.Duration // they are stopped after this time without much use of the processor
+	Idle time.Duration // they are stopped after this time without much use of the processor, without a write, and outside a "sleep" of a script
 	Most time.Duration // and at the latest after this one
 
 	// If the first process has died of the signal Warning, the others may be saving their state. They then get at least Warned.

@@ -50,8 +50,7 @@ type Exit struct {
 	Exceeded error
 	// CutShort reports that other processes of a command had not ended by themselves after the first one, and were stopped.
 	CutShort bool
-	// Unfinished reports that some of these processes were no idle daemons: they were still working, or belonged to the
-	// process group of the command, as the background jobs of a script do.
+	// Unfinished reports that some of these processes were not idle, as Linger defines it.
 	Unfinished bool
 	// Warned reports that Tree.Warn has reached a process.
 	Warned bool

@@ -188,7 +188,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 		<-r.started
 		if grace == nil {
 			last.CutShort = last.Lingers
-			last.Unfinished = last.Lingers && (rest.worked || r.hasGroup())
+			last.Unfinished = rest.worked
 			s.terminate()
 		} else if limit >= r.Grace {
 			return
@@ -210,10 +210,10 @@ func (s *supervisor) run(o order) (goOn bool) {
 			last.Ended = true
 		case <-lingering:
 			lingering, last.Lingers = nil, true
-			rest = remainder{Linger: r.Linger, since: time.Now(), cpu: last.Usage.CPU}
+			rest = remainder{Linger: r.Linger, since: time.Now(), cpu: last.Usage.CPU, written: groupOf(r.first).written}
 			patience = time.After(r.Linger.first(r.status))
 		case <-patience:
-			patience = rest.extend(last.Usage.CPU)
+			patience = rest.extend(last.Usage.CPU, groupOf(r.first))
 			if patience == nil {
 				stop(r.Grace)
 			}
@@ -251,9 +251,6 @@ func (s *supervisor) run(o order) (goOn bool) {
 	return goOn && s.link.send(last) == nil
 }
 
-// hasGroup reports whether a process remains in the process group of the first one. A daemon leaves that group.
-func (r *running) hasGroup() bool { return r.first > 0 && unix.Kill(-r.first, 0) == nil }
-
 // warn carries out an order with Warn, and reports whether a process has got the signal.
 func (r *running) warn(o order) bool {
 	<-r.started
@@ -273,16 +270,39 @@ func (r *running) warn(o order) bool {
 // remainder has the times of the processes that a command has left.
 type remainder struct {
 	Linger
-	since  time.Time
-	cpu    time.Duration // of the command, at the start of the present period
-	worked bool          // in the last period
+	since   time.Time
+	cpu     time.Duration // of the command, at the start of the present period
+	written int64         // by its group, at that time
+	worked  bool          // in the last period
 }
 
-// extend returns the end of a further period for processes that have worked in the last one, and otherwise nil.
-func (m *remainder) extend(cpu time.Duration) <-chan time.Time {
+// group describes the process group of a command, which has the background jobs of a script. A daemon leaves it.
+type group struct {
+	written int64 // bytes that its present members have written
+	pauses  bool  // a member waits for its sleep, and then goes on
+}
+
+func groupOf(leader int) (g group) {
+	isMember := func(pid int) bool { id, err := unix.Getpgid(pid); return err == nil && id == leader }
+	for _, pid := range procfs.Numbers("/proc") {
+		if !isMember(pid) {
+			continue
+		}
+		g.written += procfs.Written(pid)
+		if string(procfs.Read(procfs.Path(pid, "comm"))) == "sleep\n" {
+			parent, _ := procfs.Stat(pid)
+			g.pauses = g.pauses || isMember(parent)
+		}
+	}
+	return g
+}
+
+// extend returns the end of a further period for processes that have computed, written or paused in the last one, and otherwise nil.
+func (m *remainder) extend(cpu time.Duration, g group) <-chan time.Time {
 	const workShare = 20 // a server that only polls uses less than this part of the time
 	left := m.Most - time.Since(m.since)
-	m.worked, m.cpu = cpu-m.cpu > m.Idle/workShare, cpu
+	m.worked = cpu-m.cpu > m.Idle/workShare || g.written != m.written || g.pauses
+	m.cpu, m.written = cpu, g.written
 	if !m.worked || left <= 0 {
 		return nil
 	}

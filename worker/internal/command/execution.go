@@ -286,8 +286,8 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 	return tree.Outdated(messages)
 }
 
-// checkBackground returns the error of a command whose background jobs farm has ended. They may have been a server that
-// nobody needs any more, or the writer of the result, and only the user knows which.
+// checkBackground returns the error of a command whose background jobs farm has ended in the middle of their work. They may
+// have been a monitor that nobody needs any more, or the writer of the result, and only the user knows which.
 func (x *execution) checkBackground(exit sandbox.Exit) error {
 	if !exit.Unfinished {
 		return nil

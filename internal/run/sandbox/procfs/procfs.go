@@ -76,3 +76,9 @@ func Stat(pid int) (parent int, cpu time.Duration) {
 	}
 	return parent, cpu
 }
+
+// Written returns the bytes that a process and the children that it has reaped have written to any file, pipe or device.
+func Written(pid int) int64 {
+	_, value, _ := bytes.Cut(Read(Path(pid, "io")), []byte("wchar:"))
+	return number(value)
+}
