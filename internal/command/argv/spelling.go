@@ -69,7 +69,7 @@ func (t *Template) CheckSpelling(raw json.RawMessage, unset []string) error {
 		case p.form != named && p.form != doubtful:
 		case len(in.find(p)) > 0:
 			appends = false
-		case p.form == named && !isObjectOfJq(pieces, i):
+		case p.form == named && !p.inCode && !isObjectOfJq(pieces, i):
 			return in.lacks(p)
 		case p.form == doubtful && !p.doubled:
 			if advice := in.rightSpelling(p); advice != "" {

@@ -35,6 +35,7 @@ type piece struct {
 
 	doubled bool // doubtful braces have a second pair around them
 	inPath  bool // the text next to a word in braces can be a part of a path
+	inCode  bool // its argument is code for another program; see isCode
 }
 
 // form is the kind of a piece: plain text, a placeholder, or braces whose meaning depends on the input.
@@ -75,9 +76,20 @@ func parse(args []string, t *Template) (*Template, error) {
 		if slices.ContainsFunc(pieces, func(p piece) bool { return p.text == "{%}" && p.form == named }) {
 			return nil, errors.New("farm has no placeholder {%} for a slot: {#} is the number of the input, and {{%}} is the text {%}")
 		}
+		if t.language == nil && isCode(arg, pieces) {
+			for i := range pieces {
+				pieces[i].inCode = true
+			}
+		}
 		t.args = append(t.args, pieces)
 	}
 	return t, nil
+}
+
+// isCode reports whether an argument does not get the input, and has signs that names and paths lack. Its words in braces
+// then belong to another language, as in print(f"{x}"), $ENV{HOME} and \p{L}.
+func isCode(arg string, pieces []piece) bool {
+	return strings.ContainsAny(arg, `($\`) && !slices.ContainsFunc(pieces, func(p piece) bool { return p.form == whole })
 }
 
 // split returns the pieces of one argument.
