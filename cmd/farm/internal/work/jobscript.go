@@ -29,8 +29,8 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 		case knowsTask, c.place.OwnAllocation, c.place.Here: // with Here, the job says what its inputs share
 			continue
 		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
-			text = "which is the same for all inputs in an allocation; if it is part of the name of a file or folder, " +
-				"the inputs overwrite each other's files, and the results can be wrong: add $FARM_TASK to that name, or use --own-allocation"
+			text = "which is the same for all inputs in an allocation; " +
+				"for a file or folder that belongs to one input, add $FARM_TASK to its name, or use --own-allocation"
 		default:
 			continue
 		}
