@@ -11,6 +11,7 @@ import (
 	"farm/internal/taskopts"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/job/send"
 )
 
 // JobSpec describes a job for OpenJob. Most programs use Client.Map instead.
@@ -151,6 +152,9 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 	}
 	job, err := c.farm.Job(ctx, id)
 	if err != nil {
+		return nil, err
+	}
+	if err := send.CheckRetry(ctx, c.farm, job); err != nil {
 		return nil, err
 	}
 	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, Round: o.Number}

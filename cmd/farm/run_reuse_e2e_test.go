@@ -290,6 +290,15 @@ func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
 	write("in", "bad")
 	f.run(t, "", run+"-- grep good {}").has(t, exitFailed)
 
+	// A retry must not put the results of an edited module beside older ones.
+	write("lib.sh", "K=1")
+	write("fit.sh", ". stale/lib.sh; test $1 -le $K && echo $K")
+	f.run(t, "", "run --here --id mixed --max-failures -1 --grid n=1,2 -- sh stale/fit.sh {n}").has(t, exitFailed)
+	write("lib.sh", "K=22")
+	f.run(t, "", "job retry mixed").has(t, exitRefused, "--ignore-changes stale/lib.sh")
+	f.run(t, "", "job retry --ignore-changes stale/lib.sh mixed").has(t, 0)
+	f.run(t, "", "job results mixed").prints(t, "1\n22\n")
+
 	for _, version := range []string{"1", "2", "1"} {
 		write("undeclared.sh", "printf "+version)
 		f.run(t, "", run+"-- sh stale/undeclared.sh {}").prints(t, version)

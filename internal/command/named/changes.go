@@ -140,6 +140,20 @@ func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 	}
 }
 
+// Knows reports whether the ledger has a visit of a job.
+func (v *Visit) Knows(job *api.Job) bool { return v.ledger.visit(job.Id).Created == job.Created }
+
+// RecordReads is RecordUse for a client without a Finder: each named file counts that a successful task has not written.
+func (v *Visit) RecordReads(t *api.Task) {
+	read, written := &api.Task{}, t.GetLeft().GetWritten()
+	for i, file := range t.Named {
+		if i >= len(written) || !written[i] {
+			read.Named = append(read.Named, file)
+		}
+	}
+	v.RecordUse(read, true)
+}
+
 // accepts reports whether the user accepts the change of a named file for a job that continues, or has done so earlier.
 func (v *Visit) accepts(job, path string) bool {
 	if v == nil {

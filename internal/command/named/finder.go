@@ -38,6 +38,7 @@ type Job struct {
 	// Only Arrive needs these fields.
 	Ignored []string   // patterns of the files whose changes the user accepts
 	Earlier []*api.Job // the jobs whose results it can reuse, and the job itself if it continues
+	IsRetry bool       // the job has no Line, and the ledger knows its command
 }
 
 // Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and SharedData are safe for concurrent use.

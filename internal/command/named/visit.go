@@ -31,6 +31,19 @@ func WithClientFiles(ctx context.Context, files ClientFiles) context.Context {
 	return context.WithValue(ctx, clientFilesKey{}, files)
 }
 
+type retryKey struct{}
+
+// WithCheckedRetries returns a context whose retries of jobs in the current folder stop at a changed file, unless it matches a pattern.
+func WithCheckedRetries(ctx context.Context, ignored []string) context.Context {
+	return context.WithValue(ctx, retryKey{}, ignored)
+}
+
+// CheckedRetries returns the patterns of WithCheckedRetries, and whether a context is from there.
+func CheckedRetries(ctx context.Context) (ignored []string, checks bool) {
+	ignored, checks = ctx.Value(retryKey{}).([]string)
+	return ignored, checks
+}
+
 // Visit is the stay of a job in the current folder. It keeps the ledger of that folder. A nil Visit knows and records nothing.
 type Visit struct {
 	ledger  *ledger
@@ -89,6 +102,10 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	v.ledger = readLedger()
 	now := time.Now().UnixNano()
 	v.record = visitRecord{Job: job.ID, Command: hashCommand(job.Line), Programs: programsIn(words), Start: now, Resumed: now, Checked: now, Open: true}
+	if job.IsRetry {
+		earlier := v.ledger.visit(job.ID)
+		v.record.Command, v.record.Programs = earlier.Command, earlier.Programs
+	}
 	v.catchUp(find)
 	v.update(s, now)
 	v.ledger.write()

@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/view"
+	"farm/internal/command/named"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -28,10 +29,12 @@ type retryOptions struct {
 
 func (a *actions) jobRetryCommand() *cli.Command {
 	var o retryOptions
+	var ignored []string
 	flags := cmdline.OptionFlags(&o)
 	cmdline.Reword(flags, "timeout", "stop an attempt that takes longer than `TIME` (default: 10m)",
 		"raise the time limit of an attempt to `TIME`. Inputs with a higher limit, or without one, stay as they are")
 	flags = append(flags, retryLimitFlag(), raiseRetriesFlag(),
+		cmdline.RepeatedFlag("ignore-changes", "for a job with --here: keep its results although the files that match `PATTERN` have changed; may be repeated", &ignored),
 		cmdline.DurationFlag("attempt-timeout", "set the time limit of an attempt to `TIME`, even if that is less than before", &o.attemptTimeout))
 	return &cli.Command{
 		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(flags...),
@@ -45,7 +48,7 @@ func (a *actions) jobRetryCommand() *cli.Command {
 			if o.Timeout != 0 && o.attemptTimeout != 0 {
 				return cmdline.UsageErrorf("job retry: use either --timeout or --attempt-timeout")
 			}
-			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+			return cmdline.ForEach(named.WithCheckedRetries(ctx, ignored), a.io, args, func(ctx context.Context, id string) (func() error, error) {
 				return a.retryJob(ctx, conn, c, &o, id)
 			})
 		}),

@@ -61,6 +61,38 @@ func (j *Job) checkChanges(ctx context.Context) error {
 	return nil
 }
 
+// CheckRetry returns ErrConflict if a retry would put new results beside stale ones. It looks only at a job in the
+// current folder, and only for a context from named.WithCheckedRetries.
+func CheckRetry(ctx context.Context, farm record.Farm, job record.Job) error {
+	ignored, checks := named.CheckedRetries(ctx)
+	folder, _ := os.Getwd() // a folder without a path is not that of the job
+	isHere := job.Spec.GetHere() != nil && job.Spec.Here.Folder.GetPath() == folder
+	if !checks || !isHere || job.Failed == 0 || job.Incomplete != "" {
+		return nil
+	}
+	j := &Job{farm: farm}
+	j.visit = named.Arrive(ctx, named.Job{ID: job.Id, Here: true, IsRetry: true, Ignored: ignored, Earlier: []*api.Job{job.Job}}, j.jobFinder(ctx))
+	if !j.visit.Knows(job.Job) {
+		return nil
+	}
+	hasResults := false
+	for t, err := range j.keptTasks(ctx, job.Id) {
+		if err != nil {
+			return err
+		}
+		if t.State == record.Succeeded {
+			hasResults = true
+			j.visit.RecordReads(t)
+		}
+	}
+	if paths := j.visit.Changes(job.Job, job.Id); hasResults && len(paths) > 0 {
+		return fmt.Errorf("%w: %s since job %s began, so its results can be out of date. To begin anew, repeat its command without that ID. "+
+			"To keep the results and run only the other inputs, add %s", conn.ErrConflict, whatHasChanged(paths), job.Id, ignoreFlags(paths))
+	}
+	j.visit.Begin(job.Job)
+	return nil
+}
+
 // findDonors returns the jobs whose results the map can get, the newest first. Its own job precedes them.
 func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 	if j.plan.Here {

@@ -29,15 +29,20 @@ func (j *Job) Arrive(ctx context.Context) (err error) {
 	for _, job := range j.donors {
 		described.Earlier = append(described.Earlier, job.Job)
 	}
-	j.visit = named.Arrive(ctx, described, func(id string) *api.Job {
-		job, _ := j.farm.Job(ctx, id) // the outputs of an unknown job count as changes by the user
-		return job.Job
-	})
+	j.visit = named.Arrive(ctx, described, j.jobFinder(ctx))
 	j.visit.Follow(slices.Collect(maps.Values(j.plan.Shared))...)
 	if ctx.Err() != nil { // the look is incomplete
 		return conn.ContextError(ctx)
 	}
 	return j.checkChanges(ctx)
+}
+
+// jobFinder returns the function with which named.Arrive finds other jobs.
+func (j *Job) jobFinder(ctx context.Context) func(id string) *api.Job {
+	return func(id string) *api.Job {
+		job, _ := j.farm.Job(ctx, id) // the outputs of an unknown job count as changes by the user
+		return job.Job
+	}
 }
 
 // peekInputs returns the inputs for a look before their submission.
