@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"farm/internal/command/argv"
 )
@@ -84,9 +85,29 @@ func (l Line) Exported() []string {
 	if !slices.ContainsFunc(args, mayRead) || !slices.ContainsFunc(args, l.namesExported) { // this saves most parsing
 		return nil
 	}
-	names := slices.DeleteFunc(variablesOf(args).needed, func(name string) bool { return !l.isExported(name) })
+	names := slices.DeleteFunc(neededBy(args), func(name string) bool { return !l.isExported(name) })
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// needs has the variables that some arguments need.
+type needs struct{ args, names []string }
+
+// lastNeeds saves parsing, because the inputs of a job usually differ only in the arguments after their script.
+var lastNeeds atomic.Pointer[needs]
+
+// neededBy returns variableUse.needed for some arguments. The caller can change the result.
+func neededBy(args []string) []string {
+	end := 0
+	for _, inner := range innerScripts(args) {
+		end = max(end, inner.script+1)
+	}
+	last := lastNeeds.Load()
+	if last == nil || !slices.Equal(last.args, args[:end]) {
+		last = &needs{args: slices.Clone(args[:end]), names: variablesOf(args[:end]).needed}
+		lastNeeds.Store(last)
+	}
+	return slices.Clone(last.names)
 }
 
 func (l Line) namesExported(arg string) bool {
