@@ -318,6 +318,14 @@ func (l *effectLoop) submit(flags ...string) commandResult {
 	return runProcess(l.T, l.dir, "", slices.Concat([]string{"submit"}, flags, l.flags, l.code)...)
 }
 
+func (l *effectLoop) wait() commandResult {
+	args := []string{"task", "wait", l.id}
+	if slices.Contains(l.flags, "--out-dir") {
+		args = append(args, "--out-dir", l.out)
+	}
+	return runProcess(l.T, l.dir, "", args...)
+}
+
 // run runs the loop to its end, repairs each failure, and compares all that it leaves with the model.
 func (l *effectLoop) run() {
 	r := l.submit()
@@ -394,6 +402,7 @@ func (l *effectLoop) repair(failure modelFailure, failedTask string) commandResu
 		l.want(0, "", "", "task", "retry", l.id)
 	case "panic-retry-task":
 		l.want(0, "", "", "task", "retry", failedTask)
+		return l.wait() // the command would be refused, because the repair has changed a variable
 	case "panic-remove-task":
 		l.want(0, "", "", "task", "remove", "--force", failedTask)
 	default:

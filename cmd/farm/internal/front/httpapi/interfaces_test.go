@@ -201,7 +201,8 @@ func (x trial) compareFindings(j generatedJob, code string) {
 	}
 }
 
-// An input that no task can have refuses the job. One of a wrong type fails, after the others are folded.
+// An input that no task can have refuses the job. One of a wrong type fails, after the others are folded,
+// except in a file, which the command checks whole.
 func (x trial) badLastInput() {
 	j := x.generate()
 	for _, w := range ways {
@@ -209,6 +210,10 @@ func (x trial) badLastInput() {
 		j.last = strings.Repeat("x", 1<<20)
 		x.wantRefusal(j, w.run(x, j))
 		j.last = "x"
+		if w.name == "command" {
+			x.wantRefusal(j, w.run(x, j))
+			continue
+		}
 		x.wantFailure(j, w.run(x, j), "cancelled")
 		x.wantVariable(j)
 	}
