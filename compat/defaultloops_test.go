@@ -95,7 +95,7 @@ func (l oldLoop) continueAndStop(m *mixed) {
 // checkWay repeats the command of the loop with this version. Only the flag keeps its rounds out of the log.
 func (l oldLoop) checkWay(m *mixed) {
 	m.output(current, "set", l.id+"{0..2}", "nap", "0")
-	m.runRing(current, l.id, m.loop(l.id).Done+countedRounds, l.flags == nil, l.flags...)
+	m.runRing(current, l.id, m.loop(l.id).Done+countedRounds, l.flags == nil, append(args{"--resume", "{}"}, l.flags...)...)
 }
 
 func (m *mixed) loop(id string) *tasks.Loop {

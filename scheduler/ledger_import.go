@@ -9,7 +9,7 @@ import (
 
 // The receipts of an export can be much larger than a log entry. So an import names their chunks, as those
 // of one more item. That item never enters the namespace. The chunks must be short enough to be in the log,
-// because a node can lack the files of longer ones.
+// because a node can lack the files of longer ones. They have a chunk.Salt, because the import keeps none of them.
 
 // ReceiptsItem is the key of that item, and MaxReceiptsBytes is its greatest size.
 const (
@@ -24,7 +24,7 @@ func CheckReceipts(exported []byte) Result {
 }
 
 func decodeReceipts(exported []byte) (*ledger.Copy, Result) {
-	c, err := ledger.DecodeCopy(exported)
+	c, err := ledger.DecodeCopy(chunk.Unsalt(exported))
 	if err != nil {
 		return nil, refuse(Invalid, "the receipts in the export are damaged, or come from a newer farm")
 	}

@@ -2,7 +2,7 @@ package tasks
 
 import (
 	"context"
-	"slices"
+	"crypto/rand"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -27,15 +27,13 @@ func (n *Namespace) withReceipts(ctx context.Context, c *Contents, page *api.Nam
 	return c, nil
 }
 
-// splitReceipts returns chunks that are short enough for the log. The manifest is nil without receipts.
-func splitReceipts(receipts []byte) (_ *api.Manifest, chunks []chunk.Chunk) {
+// splitReceipts returns the chunks for one import. The manifest is nil without receipts.
+func splitReceipts(receipts []byte) (*api.Manifest, []chunk.Chunk) {
 	if len(receipts) == 0 {
 		return nil, nil
 	}
-	m := &chunk.Manifest{Size: uint64(len(receipts))}
-	for piece := range slices.Chunk(receipts, chunk.MinBytes-1) {
-		c := chunk.New(piece)
-		m.Chunks, chunks = append(m.Chunks, c.Hash), append(chunks, c)
-	}
-	return transfer.EncodeManifest(m), chunks
+	var salt chunk.Salt
+	rand.Read(salt[:]) // it never fails
+	m, chunks := salt.Split(receipts)
+	return transfer.EncodeManifest(&m), chunks
 }

@@ -37,9 +37,11 @@ func (f *farm) importInto(namespace string, e *export) bool {
 	if len(e.receipts) == 0 {
 		return f.change(namespace, scheduler.Patch, change.Encode())
 	}
-	hash := chunk.HashOf(e.receipts)
-	f.do(&scheduler.Upload{Hash: hash, Bytes: e.receipts})
-	change.Put = append(change.Put, scheduler.Item{Key: scheduler.ReceiptsItem, Manifest: &chunk.Manifest{Size: uint64(len(e.receipts)), Chunks: []chunk.Hash{hash}}})
+	m, chunks := chunk.Salt{}.Split(e.receipts)
+	for _, c := range chunks {
+		f.do(&scheduler.Upload{Hash: c.Hash, Bytes: c.Bytes})
+	}
+	change.Put = append(change.Put, scheduler.Item{Key: scheduler.ReceiptsItem, Manifest: &m})
 	change.Sort()
 	return f.change(namespace, scheduler.PatchChunks, change.Encode())
 }
