@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -33,6 +34,7 @@ const (
 	unadopted adoptionPhase = iota
 	adoptingTasks
 	adoptingLoops
+	adoptingChanges
 	removingMarks
 	adopted
 )
@@ -69,7 +71,8 @@ func (b *ledgers) adoptWork(at moment) Result {
 	}
 	a.phase = max(a.phase, adoptingTasks)
 	for budget := adoptedAtOnce; budget > 0 && a.phase < adopted; {
-		prefix := [...]string{adoptingTasks: "t/", adoptingLoops: stepGroupPrefix, removingMarks: marksPrefix}[a.phase]
+		prefix := [...]string{adoptingTasks: "t/", adoptingLoops: stepGroupPrefix, adoptingChanges: ledger.NamespacePrefix, removingMarks: marksPrefix}[a.phase]
+		b.Settle() // the scan must find the new ledgers
 		var keys []string
 		b.rec.Scan(prefix, a.next, func(key string, _ []byte) bool {
 			keys = append(keys, key)
@@ -94,6 +97,9 @@ func (b *ledgers) adoptRecord(phase adoptionPhase, id string) (cost int) {
 	switch root, _, _ := strings.Cut(id, "/"); {
 	case phase == removingMarks:
 		b.rec.Delete(marksPrefix + id)
+	case phase == adoptingChanges:
+		b.adoptChanges(b.namespaces.getOrEmpty(id))
+		return HistoryVersions
 	case !isChosen(root):
 	case phase == adoptingTasks:
 		b.adoptTask(b.tasks.find(id))
@@ -253,6 +259,38 @@ func (b *ledgers) adoptMark(l *ledger.Ledger, n *NamespaceRecord, m *loopMark) {
 	for _, v := range m.others {
 		if !v.isNew() {
 			spoil(v.key, v.task, v.left)
+		}
+	}
+}
+
+// adoptChanges passes on the names that work without an ID has changed since the newest receipt of a namespace,
+// as far as its history shows them. A loop has its mark for that.
+func (b *ledgers) adoptChanges(n *NamespaceRecord) {
+	l := b.Of(n.Name)
+	newest := l.Newest()
+	if newest == nil || !newest.IsAdopted() || newest.Kind == ledger.Loop {
+		return
+	}
+	left, culprits := map[string]Item{}, map[string]string{} // by the keys of items
+	for _, v := range b.namespaces.history(n.Name) {
+		if v.Made <= newest.At {
+			break
+		}
+		for _, it := range b.namespaces.undoOf(n.Name, v.Number).previous {
+			left[it.Key] = it
+			if group.LacksName(v.Task) {
+				culprits[it.Key] = v.Task
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(culprits)) {
+		name, _ := nameIn(key)
+		before := left[key]
+		now, _, _ := b.namespaces.item(n.Name, key)
+		hasExisted := before.Value != nil || before.Manifest != nil
+		if name != "" && hasExisted && !before.same(&now) {
+			change := ledger.Change{Name: name, Existed: true, Sums: func() (uint64, uint64) { return uint64(sumOf(&before)), 0 }}
+			l.ApplyOther(culprits[key], []ledger.Change{change}, n.Version)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package scheduler
 
-import "slices"
+import (
+	"slices"
+
+	"farm/scheduler/internal/ledger"
+)
 
 // missingParts returns the members in which a plain step has not succeeded yet.
 func (p *replay) missingParts() (names []string) {
@@ -34,7 +38,10 @@ func (v Ledgers) AnewAfterEdit(id string, namespaces []string) *Anew {
 	}
 	p := &replay{ledgers: v.book, c: &OpenStep{ID: id, Group: namespaces}, x: v.book.steps.find(id), key: id}
 	if p.x != nil {
-		p.c.Group, p.key = slices.Concat(p.x.group, namespaces), v.book.stepKey(p.x)
+		p.key, p.receipts = v.book.stepKey(p.x), make([]*ledger.Receipt, len(namespaces))
+		p.findReceipts()
+		p.findOriginal()
+		p.c.Group = slices.Concat(p.group(), namespaces)
 	}
 	a := p.anew()
 	if t := v.book.tasks.find(id); t != nil && t.ledgerFacts().escaped {

@@ -382,7 +382,7 @@ func (b *ledgers) mustImport(namespace string, exported []byte) {
 	if err != nil {
 		panic("scheduler: copy of a ledger: " + err.Error())
 	}
-	b.Import(namespace, c)
+	b.Import(namespace, c, func(string) bool { return false })
 	b.namespaces.changedBytes += uint64(len(exported))
 }
 

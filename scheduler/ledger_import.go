@@ -43,12 +43,14 @@ func (b *ledgers) takeReceipts(c *Delta, chunks *chunkStore) (*ledger.Copy, Resu
 	return decodeReceipts(exported)
 }
 
-// followImport gives a namespace the result of takeReceipts, after its first change.
-func (b *ledgers) followImport(n *NamespaceRecord, receipts *ledger.Copy) {
-	if receipts != nil && n.Exists() {
-		b.Clear(n.Name)
-		b.Import(n.Name, receipts)
+// followImport gives a namespace the result of takeReceipts, after the first change, which is that of t.
+func (b *ledgers) followImport(n *NamespaceRecord, t *TaskRecord, receipts *ledger.Copy, access *accessControl) {
+	if receipts == nil || !n.Exists() {
+		return
 	}
+	token := access.token(t.By)
+	b.Clear(n.Name)
+	b.Import(n.Name, receipts, func(name string) bool { return t.By == "" || (token != nil && token.CoversNamespace(name).Code == OK) })
 }
 
 // ExportPage returns about size bytes of the result of Export, and the name of the next page unless this is the

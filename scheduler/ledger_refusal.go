@@ -14,7 +14,9 @@ type Anew struct {
 	// KeepsID means that the refused command has had an effect that no removal of namespaces takes back. A
 	// loop must then be removed too, and a step needs a new ID.
 	KeepsID bool
-	Missing []string // members in which the part of a plain step must still run, if the user goes on instead
+	// NeedsNewIDs means that the same can hold for any command of the script, or that other namespaces can have its IDs.
+	NeedsNewIDs bool
+	Missing     []string // members in which the part of a plain step must still run, if the user goes on instead
 }
 
 // replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means that
@@ -128,13 +130,25 @@ func (p *replay) describeFinding() string {
 	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, p.title())
 }
 
-// anew returns the group of the command, and the namespaces that the commands of this group have reached.
+// anew returns the group of the command, and the namespaces that the commands of this group have reached or will reach.
 func (p *replay) anew() *Anew {
+	a := &Anew{KeepsID: p.x != nil && (p.x.trace.escaped || p.x.kept > 0), NeedsNewIDs: p.isInCopies()}
 	names := slices.Concat(p.c.Group, p.group(), p.Outliving(p.author()), p.Outliving(p.lackedTask()))
+	isHome := map[string]bool{}
 	for _, name := range p.c.Group {
-		names = append(names, p.Receivers(name)...)
+		names, isHome[name] = append(names, p.Receivers(name)...), true
+		if l := p.Of(name); l != nil && l.SharesIDs(l.Find(p.key)) {
+			a.NeedsNewIDs = true
+		}
 	}
-	a, isListed := &Anew{KeepsID: p.x != nil && (p.x.trace.escaped || p.x.kept > 0)}, map[string]bool{}
+	for _, t := range p.unfinishedWork(isHome) {
+		if p.namespaces.getOrEmpty(t.Namespace).Exists() && p.deployments.of(t.Namespace) == nil {
+			names = append(names, t.Namespace)
+		} else {
+			a.NeedsNewIDs = true
+		}
+	}
+	isListed := map[string]bool{}
 	for _, name := range names {
 		if isListed[name] || !p.namespaces.getOrEmpty(name).Exists() {
 			continue
@@ -144,11 +158,16 @@ func (p *replay) anew() *Anew {
 			a.Stop = append(a.Stop, loop.id)
 		}
 	}
-	outlastsRemoval := func(t *TaskRecord) bool {
-		return t.ledgerFacts().author == p.author() && !slices.Contains(a.Remove, t.Namespace)
-	}
-	if p.live.byAuthor[p.author()] > 0 && p.lackedTask() == "" { // with a new ID, the command would run without that task
-		a.KeepsID = a.KeepsID || len(p.live.where(outlastsRemoval)) > 0
-	}
 	return a
+}
+
+// unfinishedWork returns the timers and other live subtasks of the commands with certain homes.
+func (b *ledgers) unfinishedWork(isHome map[string]bool) []*TaskRecord {
+	if len(b.live.byAuthor) == 0 {
+		return nil
+	}
+	return b.live.where(func(t *TaskRecord) bool {
+		_, home := ledger.SplitAuthor(t.ledgerFacts().author)
+		return isHome[home]
+	})
 }

@@ -25,6 +25,7 @@ type replay struct {
 	*ledgers
 	c        *OpenStep
 	x        *stepRecord       // the record with its ID, or nil
+	original *stepRecord       // x, if the receipts are in copies of its namespaces
 	key      string            // of its receipts
 	receipts []*ledger.Receipt // by position in the command's group; nil where it has none
 	found    int               // their number
@@ -51,6 +52,7 @@ func (b *ledgers) replayOf(c *OpenStep) *replay {
 			clear(p.receipts)
 		}
 	}
+	p.findOriginal()
 	p.findLosses()
 	return p
 }
@@ -85,17 +87,23 @@ func (p *replay) group() []string {
 func (p *replay) author() string { return ledger.Author(p.key, p.group()[0]) }
 
 // isInCopies reports whether the receipts stem from forks or imports, so that the record does not describe them.
-func (p *replay) isInCopies() bool {
+func (p *replay) isInCopies() bool { return p.x != nil && p.x == p.original }
+
+func (p *replay) findOriginal() {
 	if p.x == nil || p.found == 0 {
-		return false
+		return
+	}
+	isMember := make(map[string]bool, len(p.x.group))
+	for _, name := range p.x.group {
+		isMember[name] = true
 	}
 	for position, r := range p.receipts {
-		isOfRecord := r != nil && slices.Contains(p.x.group, p.c.Group[position])
+		isOfRecord := r != nil && isMember[p.c.Group[position]]
 		if isOfRecord && (!p.x.isLoop() || p.x.owns(r)) {
-			return false
+			return
 		}
 	}
-	return true
+	p.original = p.x
 }
 
 // owns reports whether the receipt of a loop stands for the rounds in its record.

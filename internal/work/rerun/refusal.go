@@ -19,6 +19,8 @@ type Error struct {
 	// set, that loop must be removed too. Other work needs a new ID.
 	KeepsID bool
 	Loop    string
+	// NeedsNewIDs means that any ID of the script can stay taken, as by the original of a fork. It takes precedence over KeepsID.
+	NeedsNewIDs bool
 
 	// Edited means that the ID has run with other code, or has set another value. Otherwise the same call
 	// goes on with the present values, if its StepOptions.Resume has the namespaces of Resume.
@@ -54,9 +56,12 @@ func (e *Error) anew() string {
 		commands = append(commands, "farm task cancel "+id)
 	}
 	start := "start the script again"
-	if e.KeepsID && e.Loop != "" {
+	switch {
+	case e.NeedsNewIDs:
+		start += " with new IDs for all its commands"
+	case e.KeepsID && e.Loop != "":
 		commands = append(commands, "farm task remove --force "+e.Loop)
-	} else if e.KeepsID || len(e.Remove) == 0 {
+	case e.KeepsID || len(e.Remove) == 0:
 		start += " with a new ID for this command"
 	}
 	if len(e.Remove) > 0 {
@@ -83,6 +88,7 @@ func (e *Error) removal() string {
 func (e *Error) include(other *Error) {
 	e.Stop, e.Remove = union(e.Stop, other.Stop), union(e.Remove, other.Remove)
 	e.CancelTimers, e.KeepsID = e.CancelTimers || other.CancelTimers, e.KeepsID || other.KeepsID
+	e.NeedsNewIDs = e.NeedsNewIDs || other.NeedsNewIDs
 }
 
 // union appends the further names that a list lacks.

@@ -8,11 +8,12 @@ import (
 func TestAdviceToBeginAnew(t *testing.T) {
 	const again = ", and start the script again"
 	for want, e := range map[string]Error{
-		"farm ns remove 'c{0..1},tally'" + again:                       {Remove: []string{"c0", "c1", "tally"}},
-		"farm task cancel a && farm ns remove --cancel c" + again:      {Stop: []string{"a"}, Remove: []string{"c"}, CancelTimers: true},
-		"farm task remove --force a && farm ns remove c" + again:       {Loop: "a", KeepsID: true, Remove: []string{"c"}},
-		"farm ns remove c" + again + " with a new ID for this command": {KeepsID: true, Remove: []string{"c"}},
-		"start the script again with a new ID for this command":        {},
+		"farm ns remove 'c{0..1},tally'" + again:                          {Remove: []string{"c0", "c1", "tally"}},
+		"farm task cancel a && farm ns remove --cancel c" + again:         {Stop: []string{"a"}, Remove: []string{"c"}, CancelTimers: true},
+		"farm task remove --force a && farm ns remove c" + again:          {Loop: "a", KeepsID: true, Remove: []string{"c"}},
+		"farm ns remove c" + again + " with a new ID for this command":    {KeepsID: true, Remove: []string{"c"}},
+		"farm ns remove c" + again + " with new IDs for all its commands": {Loop: "a", KeepsID: true, NeedsNewIDs: true, Remove: []string{"c"}},
+		"start the script again with a new ID for this command":           {},
 	} {
 		if got := e.Advice()[0]; got != "to begin anew: "+want {
 			t.Errorf("got %q, want %q", got, want)

@@ -77,7 +77,7 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	const greatest = 1 << 60 // leaves room to count on
 	isBeyond := func(index uint64) bool { return index >= uint64(len(l.names)) }
 	usesUnknownName := func(n name) bool { return slices.ContainsFunc(n.uses, isBeyond) }
-	isTooLarge := len(b) > MaxCopyBytes || len(l.senders) > maxSenders || len(l.Lacks) > maxKeyBytes
+	isTooLarge := len(b) > MaxCopyBytes || len(l.Lacks) > maxKeyBytes
 	if isTooLarge || len(l.indexOf) != len(l.names) || slices.ContainsFunc(l.names, usesUnknownName) || max(l.next, l.versionBase, version) > greatest {
 		return nil, wire.ErrCorrupt
 	}
@@ -105,24 +105,40 @@ func DecodeCopy(b []byte) (*Copy, error) {
 }
 
 // Import gives a namespace without a ledger that of a copy, before its first version. A command that has reached
-// the original from outside learns of the copy only if that has the same name.
-func (s *Store) Import(namespace string, c *Copy) {
-	isRestored := c.ledger.namespace == namespace
+// the original from outside learns of the copy only if that has the same name, and if mayUse accepts its home.
+func (s *Store) Import(namespace string, c *Copy, mayUse func(namespace string) bool) {
+	l, isRestored := c.ledger, c.ledger.namespace == namespace
 	if !isRestored {
-		c.ledger.senders = nil
-		c.forgetOutsideWriters()
+		l.copiedBelow, l.hasSkippedCopy = l.next, false
 	}
-	s.add(c.ledger, namespace)
+	if key, _ := SplitAuthor(l.Lacks); key != "" {
+		l.Lacks = Author(key, namespace)
+	}
+	staysInReach := func(r *Receipt) bool {
+		_, home := SplitAuthor(r.Key)
+		return isRestored && mayUse(home)
+	}
+	c.forgetOutsideWriters(staysInReach)
+	s.add(l, namespace)
 	for _, r := range c.entries {
-		c.ledger.Put(r)
-		if isRestored && r.Kind == Outside {
+		switch {
+		case r.Kind != Outside || !isRestored:
+			l.Put(r)
+		case staysInReach(r): // otherwise the receipt goes, so that the next message of its author extends the reach
+			l.Put(r)
 			s.Extend(r.Key, namespace)
 		}
 	}
 }
 
-// forgetOutsideWriters lets no replay wait for the commands that have reached the original from outside.
-func (c *Copy) forgetOutsideWriters() {
+// SharesIDs reports whether the script with a receipt has commands whose IDs can belong to the original of a copy.
+// The receipt can be nil.
+func (l *Ledger) SharesIDs(r *Receipt) bool {
+	return l.hasSkippedCopy || (r != nil && r.position < l.copiedBelow)
+}
+
+// forgetOutsideWriters lets no replay wait for the commands that have reached the original from outside, but not the copy.
+func (c *Copy) forgetOutsideWriters(staysInReach func(*Receipt) bool) {
 	isOutside := map[uint64]bool{}
 	forget := func(writer *uint64) {
 		if isOutside[*writer] {
@@ -130,7 +146,7 @@ func (c *Copy) forgetOutsideWriters() {
 		}
 	}
 	for _, r := range c.entries {
-		isOutside[r.position] = r.Kind == Outside
+		isOutside[r.position] = r.Kind == Outside && !staysInReach(r)
 		for i := range r.writers {
 			forget(&r.writers[i])
 		}

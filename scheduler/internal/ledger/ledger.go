@@ -53,8 +53,12 @@ type Ledger struct {
 	recent           []versionStart
 	hasRetired       bool // see retire
 
-	firstMethod string   // the method that has created variables first
-	senders     []string // the newest authors from this namespace that have a Reach
+	// The receipts below the position copiedBelow stem from a namespace with another name, whose tasks and steps
+	// can still have their IDs. hasSkippedCopy means that a script has asked for one of them.
+	copiedBelow    uint64
+	hasSkippedCopy bool
+
+	firstMethod string // the method that has created variables first
 	// Lacks is the author of a single task that was skipped although its effect in this namespace is gone.
 	Lacks string
 
@@ -265,7 +269,7 @@ func (l *Ledger) touch() {
 // numbers returns fields in the order of the record.
 func (l *Ledger) numbers() []*uint64 {
 	return []*uint64{&l.number, &l.next, &l.versionBase, &l.cursor, &l.skippedAt, &l.detour.after, &l.detour.upTo, &l.oldestPassing, &l.displaced,
-		&l.lasting.count, &l.lasting.bytes, &l.passing.count, &l.passing.bytes}
+		&l.copiedBelow, &l.lasting.count, &l.lasting.bytes, &l.passing.count, &l.passing.bytes}
 }
 
 func (l *Ledger) record() []byte {
@@ -273,8 +277,8 @@ func (l *Ledger) record() []byte {
 	for _, n := range l.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
-	b = wire.AppendUint(b, packFlags(&l.hasUnlisted, &l.hasRetired))
-	b = appendStrings(wire.AppendString(wire.AppendString(b, l.firstMethod), l.Lacks), l.senders)
+	b = wire.AppendUint(b, packFlags(&l.hasUnlisted, &l.hasRetired, &l.hasSkippedCopy))
+	b = wire.AppendString(wire.AppendString(b, l.firstMethod), l.Lacks)
 	b = wire.AppendUint(b, uint64(len(l.recent)))
 	for _, v := range l.recent {
 		b = appendNumbers(b, v.version, v.position)
@@ -301,8 +305,8 @@ func decodeLedger(b []byte) (*Ledger, error) {
 		*n = in.Uint()
 	}
 	l.prefix = numberedPrefix(l.number)
-	unpackFlags(in.Uint(), &l.hasUnlisted, &l.hasRetired)
-	l.firstMethod, l.Lacks, l.senders = in.String(), in.String(), readStrings(in)
+	unpackFlags(in.Uint(), &l.hasUnlisted, &l.hasRetired, &l.hasSkippedCopy)
+	l.firstMethod, l.Lacks = in.String(), in.String()
 	for range in.Count() {
 		l.recent = append(l.recent, versionStart{version: in.Uint(), position: in.Uint()})
 	}

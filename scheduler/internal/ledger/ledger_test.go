@@ -91,3 +91,23 @@ func TestRemovedLedgerLeavesNoRecord(t *testing.T) {
 		t.Errorf("after %d portions, %d records and %d bytes of memory are left", portions, len(records), s.Memory)
 	}
 }
+
+func TestImportEntersOnlyTheReachOfPermittedHomes(t *testing.T) {
+	own, foreign := Author("count/", "mine"), Author("count/", "theirs")
+	original := NewStore(mapRecords{}).Create("tally", nil, 0)
+	add(original, own, Outside, Work{})
+	add(original, foreign, Outside, Work{})
+	original.NoteLack(foreign)
+	c, err := DecodeCopy(original.Export(1, func(*Receipt) {}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewStore(mapRecords{})
+	s.Import("tally", c, func(namespace string) bool { return namespace != "theirs" })
+	if mine, theirs := s.Receivers("mine"), s.Reach(foreign); !slices.Equal(mine, []string{"tally"}) || theirs != nil {
+		t.Errorf("the commands have reached %q and %q", mine, theirs)
+	}
+	if _, home := SplitAuthor(s.Of("tally").Lacks); home != "tally" {
+		t.Errorf("a refusal would name the receivers of %s", home)
+	}
+}

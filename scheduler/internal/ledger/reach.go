@@ -7,11 +7,8 @@ import (
 	"farm/internal/wire"
 )
 
-// Limits of the lists that connect namespaces.
-const (
-	MaxReach   = 256
-	maxSenders = 32
-)
+// MaxReach limits the result of Reach.
+const MaxReach = 256
 
 // Author names a command wherever it takes effect: the key of its receipts, and its home, which is the
 // first namespace of its group. It is the key of the command's receipts of the kind Outside.
@@ -23,10 +20,16 @@ func SplitAuthor(author string) (key, home string) {
 	return key, home
 }
 
+// reachKey begins with the home of the author, so that Receivers can find all commands with one home.
+func reachKey(author string) string {
+	key, home := SplitAuthor(author)
+	return reachPrefix + home + "/" + key
+}
+
 // Reach returns the namespaces in which an author has left a receipt of the kind Outside. The list
 // outlasts these receipts, so that the author's command notices their loss.
 func (s *Store) Reach(author string) []string {
-	if b := s.rec.Get(reachPrefix + author); b != nil {
+	if b := s.rec.Get(reachKey(author)); b != nil {
 		return readStrings(wire.NewReader(b[1:]))
 	}
 	return nil
@@ -35,10 +38,10 @@ func (s *Store) Reach(author string) []string {
 // SetReach replaces the result of Reach.
 func (s *Store) SetReach(author string, namespaces []string) {
 	if len(namespaces) == 0 {
-		s.rec.Delete(reachPrefix + author)
+		s.rec.Delete(reachKey(author))
 		return
 	}
-	s.rec.Put(reachPrefix+author, appendStrings([]byte{format}, namespaces))
+	s.rec.Put(reachKey(author), appendStrings([]byte{format}, namespaces))
 }
 
 // Extend adds a namespace to the reach of an author, and reports whether the list had room.
@@ -51,11 +54,6 @@ func (s *Store) Extend(author, namespace string) bool {
 		return false
 	}
 	s.SetReach(author, append(reach, namespace))
-	_, home := SplitAuthor(author)
-	if l := s.Of(home); l != nil && len(reach) == 0 {
-		l.senders = keepNewest(append(l.senders, author), maxSenders)
-		l.touch()
-	}
 	return true
 }
 
@@ -64,12 +62,17 @@ func (s *Store) Outliving(author string) []string {
 	return slices.DeleteFunc(s.Reach(author), func(namespace string) bool { return s.Of(namespace).Find(author) == nil })
 }
 
-// Receivers returns the namespaces that still have effects of the newest commands with a home.
+// Receivers returns the namespaces that still have effects of the commands with a home, even after its removal.
 func (s *Store) Receivers(home string) (list []string) {
-	if l := s.Of(home); l != nil {
-		for _, author := range l.senders {
-			list = append(list, s.Outliving(author)...)
-		}
+	const maxAuthors = 10_000 // a service with IDs has many more, and the log waits
+	var authors []string
+	prefix := reachKey(Author("", home))
+	s.rec.Scan(prefix, "", func(key string, _ []byte) bool {
+		authors = append(authors, Author(key[len(prefix):], home))
+		return len(authors) < maxAuthors
+	})
+	for _, author := range authors {
+		list = append(list, s.Outliving(author)...)
 	}
 	return list
 }

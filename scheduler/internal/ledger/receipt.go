@@ -91,6 +91,9 @@ type touch struct {
 	sum  uint64 // of the earlier content
 }
 
+// IsAdopted reports whether the work is older than the ledger, so that its changes are unknown.
+func (r *Receipt) IsAdopted() bool { return r.version == 0 }
+
 // touchOf returns the touch of a name, or nil.
 func (r *Receipt) touchOf(index int) *touch {
 	for i := range r.touches {

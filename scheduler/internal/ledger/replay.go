@@ -120,7 +120,7 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 	} else if r.position <= l.cursor && !l.detour.has(r.position) { // another start begins
 		l.detour = span{}
 	}
-	l.cursor, l.skippedAt = r.position, order
+	l.cursor, l.skippedAt, l.hasSkippedCopy = r.position, order, l.SharesIDs(r)
 	l.touch()
 }
 
@@ -159,8 +159,7 @@ func (l *Ledger) CheckGain(r *Receipt) *Finding {
 func (l *Ledger) Successors(loop *Receipt) (later []*Receipt, f *Finding) {
 	buildsOnOlderValue := func(t touch) bool { return t.changes && !t.defines && t.before.writer <= loop.position }
 	l.entriesFrom(loop.position+1, func(r *Receipt) bool {
-		isAdopted := r.version == 0 // so its changes are unknown
-		hasLastingEffect := r.Kind == Loop || r.Kind == Outside || r.Sent || isAdopted
+		hasLastingEffect := r.Kind == Loop || r.Kind == Outside || r.Sent || r.IsAdopted()
 		switch {
 		case r.Kind == OtherWork:
 		case hasLastingEffect, slices.ContainsFunc(r.touches, buildsOnOlderValue):

@@ -43,7 +43,7 @@ func (l *Ledger) Restore(task string, target uint64, changes []Change, version u
 
 // Undo follows a task that takes back the command of a receipt, with all that has come after it.
 func (l *Ledger) Undo(r *Receipt, changes []Change, version uint64) {
-	if r.version == 0 { // it is adopted, so no name has its traces
+	if r.IsAdopted() { // no name has its traces
 		l.Remove(r)
 	} else {
 		l.takeBack(r.position, version)

@@ -23,10 +23,13 @@ const (
 	ledgerPrefix  = "Ih/" // + namespace: the ledger without its entries
 	contentPrefix = "In/" // + number of a ledger: its entries, see entryPart
 	removedPrefix = "Ir/" // + number: a removed ledger of which entries remain
-	reachPrefix   = "Ix/" // + author: its Reach
+	reachPrefix   = "Ix/" // + home/key of an author: its Reach
 
 	format = 1 // the first byte of each record
 )
+
+// NamespacePrefix and the name of a namespace give a key that exists if the namespace has a settled ledger.
+const NamespacePrefix = ledgerPrefix
 
 // sweptAtOnce is the number of records of removed ledgers that one call of Sweep deletes.
 const sweptAtOnce = 4096

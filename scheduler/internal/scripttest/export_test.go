@@ -89,3 +89,21 @@ func damage(a *author, b []byte) []byte {
 	}
 	return b
 }
+
+func TestEditInForksNeverAdvisesToRemoveTheOriginals(t *testing.T) {
+	setup := command{id: "setup", cell: cell{{action: define, name: "x", operand: "0"}}}
+	loop := command{id: "grow", cell: cell{{action: update, name: "x", operand: "0", k: 1}}, rounds: 2}
+	f, _ := inEmptyFarm(script{prefix: "c", members: 2, commands: []command{setup, loop}})
+	originals, forks := []string{"c0", "c1"}, []string{"f0", "f1"}
+	for i, name := range forks {
+		f.change(name, scheduler.Fork, scheduler.ForkBody(originals[i]))
+	}
+	for _, id := range []string{setup.id, loop.id} {
+		if a := f.Ledgers().AnewAfterEdit(id, forks); !slices.Equal(a.Remove, forks) || !a.NeedsNewIDs {
+			t.Errorf("advice for %s in the forks: %+v", id, a)
+		}
+		if a := f.Ledgers().AnewAfterEdit(id, originals); !slices.Equal(a.Remove, originals) || a.NeedsNewIDs {
+			t.Errorf("advice for %s in the originals: %+v", id, a)
+		}
+	}
+}

@@ -274,22 +274,12 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 	}
 	h.wait(2 * time.Minute) // until the messages of a killed client's step stop waiting for its other parts
 	h.remove(a.Remove...)
-	if a.KeepsID {
-		h.rename(func(i int) bool { return i == index })
+	if a.KeepsID || a.NeedsNewIDs {
+		h.rename(func(i int) bool { return i == index || a.NeedsNewIDs })
 	}
 	h.events = append(h.events, "anew")
-	values, end, err := h.start()
-	r, isRefused := errors.AsType[*refusal](err)
+	values, _, err := h.start()
 	switch {
-	case isRefused && r.Anew != nil && h.awaitsPayment():
-		h.counts["new beginnings that met the waiting timer of another command"]++
-		h.resume(h.farm.script.all()[end])
-	case isRefused && r.Anew != nil && slices.ContainsFunc(r.Anew.Remove, func(name string) bool { return !slices.Contains(a.Remove, name) }):
-		h.counts["new beginnings that met the receiver of another command"]++
-		h.beginAnew(r.Anew, end)
-	case isRefused && h.farm.script.prefix != "c":
-		h.counts["new beginnings in forks that met the IDs of the originals"]++
-		h.renameAll()
 	case h.hasResumed:
 	case err != nil:
 		h.fail("the new beginning fails", "")
@@ -297,8 +287,6 @@ func (h *history) beginAnew(a *scheduler.Anew, index int) {
 		h.compare(values, "wrong result of the new beginning")
 	}
 }
-
-func (h *history) awaitsPayment() bool { return len(h.Timers(bank)) > 0 }
 
 // rename gives some named commands new IDs.
 func (h *history) rename(isChosen func(index int) bool) {
