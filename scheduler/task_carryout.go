@@ -32,7 +32,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 			s.remarkOnRequests(t)
 			s.ledgers.followReplacement(n, t, &c, s.Level)
 			s.change(n, t, &c)
-			s.ledgers.followImport(n, receipts)
+			s.ledgers.followImport(n, t, receipts, &s.access)
 			s.namespaces.finishUndo(n, t, &s.steps, s.moment())
 			s.remarkOnContent(t)
 		}

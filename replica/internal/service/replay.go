@@ -19,7 +19,7 @@ func (n *Service) refuseConflict(c *route.Call, r scheduler.Result) {
 			a = s.Ledgers().AnewAfterEdit(id, namespaces)
 		}
 		if a != nil {
-			e.Replay = &api.Replay{Cause: r.Detail, Stop: a.Stop, Remove: a.Remove, KeepsId: a.KeepsID,
+			e.Replay = &api.Replay{Cause: r.Detail, Stop: a.Stop, Remove: a.Remove, KeepsId: a.KeepsID, NeedsNewIds: a.NeedsNewIDs,
 				CancelTimers: a.CancelsTimers(s.Timers), Missing: a.Missing, Edited: r.Anew == nil}
 		}
 	})

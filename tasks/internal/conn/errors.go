@@ -71,7 +71,7 @@ func ReplyError(e *api.Error) error {
 	}
 	if r := e.Replay; r != nil {
 		return &rerun.Error{Err: &refusalError{sentinel: sentinel, message: wording.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
-			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, Edited: r.Edited, Resume: r.Missing}
+			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, NeedsNewIDs: r.NeedsNewIds, Edited: r.Edited, Resume: r.Missing}
 	}
 	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
