@@ -88,6 +88,8 @@ func (s *oldScripts) begin(t *testing.T, farm *dev, release string) {
 	run(s.commands("finished", 3)...)
 	run(s.commands("overwritten", 3)...)
 	run(args{"set", s.group("overwritten"), "x", "1"})
+	run(s.commands("reset", 3)[:3]...)
+	run(args{"set", s.group("reset"), "x", "1"})
 
 	loop, stopped := s.name+"-stopped", s.commands("stopped", endlessRounds)
 	run(stopped[:3]...)
@@ -119,6 +121,7 @@ func (s *oldScripts) startAgain(t *testing.T, farm *dev) {
 	for _, kind := range oldScriptKinds[:3] {
 		farm.follow(t, s.steps(kind))
 	}
+	farm.mustFail(t, "has changed x", s.commands("reset", 3)[2]...)
 	for _, command := range s.commands("overwritten", 3) {
 		if out, err := farm.run(t, command...); err != nil {
 			if !strings.Contains(out, "has changed x") {

@@ -163,7 +163,7 @@ func checkStoredStepRecords(t *testing.T, farm *dev) {
 		undo("undo of a step with failed messages", anything, "gone", "gone"),
 	})
 	farm.awaitListed(t, "id", "", "--ns", "gone0", "--state", "failed")
-	farm.mustMention(t, args{"exec", "--id", "reset", "reset{0..2}", "total++"}, "is skipped")
+	farm.mustFail(t, "has changed total in reset1", "exec", "--id", "reset", "reset{0..2}", "total++")
 }
 
 // valuesAfter returns the values of a stored loop after some rounds. They depend on the order of
