@@ -141,6 +141,7 @@ func (p *replay) anew() *Anew {
 			a.NeedsNewIDs = true
 		}
 	}
+	a.NeedsNewIDs = a.NeedsNewIDs || !isHome[p.group()[0]] // the record belongs to another group
 	for _, t := range p.unfinishedWork(isHome) {
 		if p.namespaces.getOrEmpty(t.Namespace).Exists() && p.deployments.of(t.Namespace) == nil {
 			names = append(names, t.Namespace)
