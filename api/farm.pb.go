@@ -2438,6 +2438,7 @@ type Replay struct {
 	CancelTimers  bool     `protobuf:"varint,26,opt,name=cancel_timers,json=cancelTimers,proto3" json:"cancel_timers,omitempty"` // the removal needs DropNamespace.cancel
 	Missing       []string `protobuf:"bytes,27,rep,name=missing,proto3" json:"missing,omitempty"`                                // members in which the part of a plain step must still run, if the user goes on
 	Edited        bool     `protobuf:"varint,28,opt,name=edited,proto3" json:"edited,omitempty"`                                 // the ID has a receipt of other work, so resume is no way on
+	NeedsNewIds   bool     `protobuf:"varint,29,opt,name=needs_new_ids,json=needsNewIds,proto3" json:"needs_new_ids,omitempty"`  // after the removal, any ID of the script can still be taken; this takes precedence over keeps_id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2517,6 +2518,13 @@ func (x *Replay) GetMissing() []string {
 func (x *Replay) GetEdited() bool {
 	if x != nil {
 		return x.Edited
+	}
+	return false
+}
+
+func (x *Replay) GetNeedsNewIds() bool {
+	if x != nil {
+		return x.NeedsNewIds
 	}
 	return false
 }
@@ -21535,7 +21543,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
 	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\x12'\n" +
-	"\x06replay\x18\x16 \x01(\v2\x0f.farm.v1.ReplayR\x06replay\"\xbc\x01\n" +
+	"\x06replay\x18\x16 \x01(\v2\x0f.farm.v1.ReplayR\x06replay\"\xe0\x01\n" +
 	"\x06Replay\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04stop\x18\x02 \x03(\tR\x04stop\x12\x16\n" +
@@ -21543,7 +21551,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bkeeps_id\x18\x04 \x01(\bR\akeepsId\x12#\n" +
 	"\rcancel_timers\x18\x1a \x01(\bR\fcancelTimers\x12\x18\n" +
 	"\amissing\x18\x1b \x03(\tR\amissing\x12\x16\n" +
-	"\x06edited\x18\x1c \x01(\bR\x06edited\"\x84\t\n" +
+	"\x06edited\x18\x1c \x01(\bR\x06edited\x12\"\n" +
+	"\rneeds_new_ids\x18\x1d \x01(\bR\vneedsNewIds\"\x84\t\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
