@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -271,6 +270,7 @@ func (b *ledgers) adoptChanges(n *NamespaceRecord) {
 	if newest == nil || !newest.IsAdopted() || newest.Kind == ledger.Loop {
 		return
 	}
+	var keys []string
 	left, culprits := map[string]Item{}, map[string]string{} // by the keys of items
 	for _, v := range b.namespaces.history(n.Name) {
 		if v.Made <= newest.At {
@@ -278,12 +278,12 @@ func (b *ledgers) adoptChanges(n *NamespaceRecord) {
 		}
 		for _, it := range b.namespaces.undoOf(n.Name, v.Number).previous {
 			left[it.Key] = it
-			if group.LacksName(v.Task) {
-				culprits[it.Key] = v.Task
+			if group.LacksName(v.Task) && culprits[it.Key] == "" {
+				keys, culprits[it.Key] = append(keys, it.Key), v.Task
 			}
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(culprits)) {
+	for _, key := range keys {
 		name, _ := nameIn(key)
 		before := left[key]
 		now, _, _ := b.namespaces.item(n.Name, key)
