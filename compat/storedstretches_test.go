@@ -251,7 +251,7 @@ func checkStoredRepairs(t *testing.T, farm *dev) {
 		prints("removal of a loop's failed message", anything, "task", "remove", "--force", message),
 	})
 	checkLoopEnds(t, farm, "blocked", "succeeded", 6)
-	farm.mustMention(t, loopCommand("reset", 6), "is skipped") // the step wipe has an ID, and follows the loop
+	farm.mustMention(t, loopCommand("reset", 6), "is skipped")   // the step wipe has an ID, and follows the loop
 	farm.mustMention(t, loopCommand("touched", 6), "is skipped") // the receipt of the task meddle follows that of the loop
 }
 

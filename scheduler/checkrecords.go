@@ -40,10 +40,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		return nil
 	})
-	each(effectsPrefix, func(_ string, b []byte) error {
-		_, err := decodeEffects(b)
-		return err
-	})
+	each(effectsPrefix, decodes(decodeEffects))
 	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
 	for _, t := range s.live.where((*TaskRecord).hasFurtherRecords) {
 		bodies.add(t)
@@ -77,22 +74,13 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		return err
 	})
-	each(closedStepPrefix, func(_ string, b []byte) error {
-		_, err := s.steps.decode(b)
-		return err
-	})
+	each(closedStepPrefix, decodes(s.steps.decode))
 	each(journalFilesPrefix, func(_ string, b []byte) error {
 		held.add(&readBundleRecord(b).Files)
 		return nil
 	})
-	each(marksPrefix, func(_ string, b []byte) error {
-		_, err := decodeMarks(b)
-		return err
-	})
-	each(sequelPrefix, func(_ string, b []byte) error {
-		_, err := decodeSequel(b)
-		return err
-	})
+	each(marksPrefix, decodes(decodeMarks))
+	each(sequelPrefix, decodes(decodeSequel))
 	s.retention.check(each)
 	ledger.Check(each)
 	var bytes uint64
@@ -115,6 +103,14 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		return err
 	}
 	return s.blobs.files.checkDefaults()
+}
+
+// decodes returns the check for records that only have to be readable.
+func decodes[T any](decode func([]byte) (T, error)) func(key string, b []byte) error {
+	return func(_ string, b []byte) error {
+		_, err := decode(b)
+		return err
+	}
 }
 
 // holds has the values that tasks, jobs and schedules hold as files, by the keys of their records.

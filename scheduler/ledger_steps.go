@@ -195,8 +195,8 @@ func (p *replay) lackedTask() string {
 
 // prepare refuses the command, or brings the record into agreement with the receipts. p can be nil.
 func (p *replay) prepare(by string, at moment) Result {
-	if p == nil || (p.x != nil && (p.x.ending || (p.x.undone && p.staying() != nil))) {
-		return Result{Code: OK} // the usual rules refuse the last two
+	if p == nil || p.isWindingUp() {
+		return Result{Code: OK} // the usual rules refuse the latter
 	}
 	if r := p.workAllowed(); r.Code != OK {
 		return r
@@ -228,6 +228,11 @@ func (p *replay) prepare(by string, at moment) Result {
 	return Result{Code: OK}
 }
 
+// isWindingUp reports whether the record is being removed, or its undo has left an effect.
+func (p *replay) isWindingUp() bool {
+	return p.x != nil && (p.x.ending || (p.x.undone && p.staying() != nil))
+}
+
 // workAllowed compares the command with receipts that have no record, and checks that new ones have room.
 func (p *replay) workAllowed() Result {
 	for position, r := range p.receipts {
@@ -235,7 +240,7 @@ func (p *replay) workAllowed() Result {
 		switch {
 		case r == nil && p.Of(name).IsFull() && !p.isSingle():
 			return refuse(Conflict, `namespace %s has no room for the receipts of further steps and loops: `+
-				`run %s without an ID, or export the variables into a new namespace`, name, id)
+				`run %s without an ID, or go on in a new namespace`, name, id)
 		case r == nil, p.x != nil && !p.isInCopies():
 		case r.Kind == ledger.Loop && !p.isLoop():
 			return refuse(Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", id, r.Rounds.Done)

@@ -164,6 +164,11 @@ func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cau
 			return fmt.Sprintf("has two values for the field %s%s, under the keys %s and %s", field.Name, f.where(), keys[j], keys[i])
 		}
 	}
+	return f.checkMissingKeys(t, keys, values, fields)
+}
+
+// checkMissingKeys is the part of checkKeys for the fields that have no key.
+func (f *fitter) checkMissingKeys(t *Type, keys, values [][]byte, fields []*Field) (cause string) {
 	var absent, gaps []string
 	mayFail := f.r.failsUnfit || len(f.r.rowRules) > 0 // a misspelt field must not cost all records
 	for i := range t.Fields {

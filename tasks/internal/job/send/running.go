@@ -86,7 +86,7 @@ func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 		for ; count <= task.position; count++ {
 			var more bool
 			if input, err, more = next(); !more || err != nil {
-				return false, nil //nolint:nilerr // the map itself reports a bad input
+				return false, nil // the map itself reports a bad input
 			}
 		}
 		if !j.plan.MatchTask(task.Task, task.position, []json.RawMessage{input}) {
