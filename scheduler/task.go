@@ -31,6 +31,7 @@ type TaskRecord struct {
 	Job       string // job to which it belongs, or empty
 	FoldOf    string // in a fold task: the task whose results it folds
 	Kind      Kind
+	handling  Handling     // see job_failure.go; it fills a gap here
 	Body      []byte       // empty if a task of the kind Run has a large one: use ReadBody
 	Timeout   int64        // nanoseconds for one attempt; 0: the worker's default
 	Retries   uint32       // number of attempts that may follow failed ones
@@ -80,7 +81,6 @@ type TaskRecord struct {
 	delayIndex    heap.Position // position in the heap of delayed tasks
 	countedAs     backlogPart   // see backlogList.count
 	facts         taskFacts     // see task_source.go
-	handling      Handling      // see job_failure.go
 	changed       bool          // it is in memoryAccount.changed
 	dirty         bool          // the record is not up to date
 	stored        bool          // the task has a record q/<task>

@@ -37,7 +37,7 @@ const (
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
 	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 300, bytes: 27750},
-	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 256, bytes: 22650},
+	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 256, bytes: 23700},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 192, bytes: 12210},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4440},

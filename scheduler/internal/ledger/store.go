@@ -163,11 +163,7 @@ func (s *Store) Sweep() {
 	const costOfScan = 16 // in records
 	for budget := sweptAtOnce; budget > 0 && len(s.removed) > 0; budget -= costOfScan {
 		x, prefix := s.removed[0], numberedPrefix(s.removed[0].number)
-		var keys []string
-		s.rec.Scan(prefix, "", func(key string, _ []byte) bool {
-			keys = append(keys, key)
-			return len(keys) < budget
-		})
+		keys := s.firstKeys(prefix, budget)
 		for _, key := range keys {
 			if key[len(prefix)] == entryPart {
 				s.tidyReachOf(mustReceipt(s.rec.Get(key)), x.namespace)
@@ -180,4 +176,12 @@ func (s *Store) Sweep() {
 			s.removed = s.removed[1:]
 		}
 	}
+}
+
+func (s *Store) firstKeys(prefix string, most int) (keys []string) {
+	s.rec.Scan(prefix, "", func(key string, _ []byte) bool {
+		keys = append(keys, key)
+		return len(keys) < most
+	})
+	return keys
 }
