@@ -164,7 +164,7 @@ func (m *mixed) checkClientOfTheRelease() {
 
 	const bad = 2*countedRounds + 9
 	m.output(m.old, "set", "fresh1", "bad", strconv.Itoa(bad))
-	said, err := m.command(m.old, loopCommand("fresh", endlessRounds)...)
+	said, err := m.command(m.old, loopCommand("fresh", endlessRounds, "--resume", "{}")...)
 	if err == nil || !strings.Contains(said, "broken") || !strings.Contains(said, fmt.Sprint("has failed in round ", bad)) {
 		m.t.Errorf("the failure of a loop: %v\n%s", err, said)
 	}

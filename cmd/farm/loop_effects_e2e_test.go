@@ -364,7 +364,8 @@ func (l *effectLoop) wantFailure(r commandResult, failure modelFailure) string {
 	if failure.effect == "job" {
 		cause = "does not belong to a job"
 	}
-	if r.code == 0 || !strings.Contains(r.err, cause) || !strings.Contains(r.err, fmt.Sprintf("has failed in round %d ", failure.round)) {
+	namesRound := regexp.MustCompile(fmt.Sprintf(`has failed in round %d\b`, failure.round)).MatchString(r.err)
+	if r.code == 0 || !strings.Contains(r.err, cause) || !namesRound {
 		l.Fatalf("the command does not report the failure at %s: %+v", failure, r)
 	}
 	loop, err := l.client.Loop(l.Context(), l.id)
