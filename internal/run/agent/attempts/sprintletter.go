@@ -75,7 +75,7 @@ func hasOptions(x *api.Submit) bool {
 	times := x.Timeout | x.Delay | x.Linger | x.Backoff | x.BackoffMax | x.Deadline | x.Within | x.At | x.Keep | x.Duration
 	numbers := x.RoomWait | x.RoomWaited | x.Memory | int64(x.Retries|x.Cpus) | int64(x.Priority|x.FailAfterLosses)
 	texts := len(x.Job) + len(x.Queue) + len(x.Key) + len(x.AfterWhen) + len(x.Trace) + len(x.ReuseJob) + len(x.Follows) + len(x.Step)
-	hasFlag := x.Wait || x.Detached || x.Awaited || x.ReportsWaits || x.Reuse || x.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
+	hasFlag := x.Wait || x.Detached || x.Awaited || x.ReportsWaits || x.Reuse || x.NoReceipt || x.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
 	hasPart := x.Unique != nil || x.Attached != nil || len(x.After)+len(x.Resources) > 0
 	return times|numbers != 0 || texts > 0 || hasFlag || hasPart
 }
