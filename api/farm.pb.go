@@ -6735,8 +6735,12 @@ type JobSpec struct {
 	// release 0.11 keeps its total.
 	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
 	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The earlier jobs of a stage of a pipeline. They must have all their inputs. These fields need feature level 12.
+	From          []string `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                      // each input waits for its own position in these jobs, and gets its products
+	FromAll       []string `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"` // each input waits for the success of these jobs, and gets all their products
+	After         []string `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                    // each input waits for the success of these jobs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -6914,6 +6918,27 @@ func (x *JobSpec) GetLeftovers() Leftovers {
 		return x.Leftovers
 	}
 	return Leftovers_LEFTOVERS_UNSTATED
+}
+
+func (x *JobSpec) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *JobSpec) GetFromAll() []string {
+	if x != nil {
+		return x.FromAll
+	}
+	return nil
+}
+
+func (x *JobSpec) GetAfter() []string {
+	if x != nil {
+		return x.After
+	}
+	return nil
 }
 
 // Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
@@ -8602,7 +8627,7 @@ func (x *AttemptLog) GetUsage() *Usage {
 // TaskError describes why a task failed.
 //
 // The kinds are compile, not-allowed, panic, exit, crash, timeout, memory, cancelled,
-// unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency,
+// unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, skipped,
 // denied and internal. Handlers also have error (the handler returned an error) and stuck (the handler
 // gave no sign of life for the time that it had promised).
 type TaskError struct {
@@ -11915,11 +11940,20 @@ type Job struct {
 	ExtraTime         int64      `protobuf:"varint,1233,opt,name=extra_time,json=extraTime,proto3" json:"extra_time,omitempty"`                           // nanoseconds for which tasks have had two attempts
 	Resuming          bool       `protobuf:"varint,911,opt,name=resuming,proto3" json:"resuming,omitempty"`                                               // a retry has not handled all its cancelled tasks yet
 	// Only in lists and with GetJob.inspect:
-	StoredBytes   uint64       `protobuf:"varint,912,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of the job and its tasks, with their results and files
-	Running       uint64       `protobuf:"varint,913,opt,name=running,proto3" json:"running,omitempty"`                            // tasks that workers have
-	Waiting       *JobWait     `protobuf:"bytes,914,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	Stragglers    []*Straggler `protobuf:"bytes,1210,rep,name=stragglers,proto3" json:"stragglers,omitempty"` // the oldest ones
-	Workers       []*JobWorker `protobuf:"bytes,1211,rep,name=workers,proto3" json:"workers,omitempty"`       // not in lists
+	StoredBytes uint64       `protobuf:"varint,912,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of the job and its tasks, with their results and files
+	Running     uint64       `protobuf:"varint,913,opt,name=running,proto3" json:"running,omitempty"`                            // tasks that workers have
+	Waiting     *JobWait     `protobuf:"bytes,914,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Stragglers  []*Straggler `protobuf:"bytes,1210,rep,name=stragglers,proto3" json:"stragglers,omitempty"` // the oldest ones
+	Workers     []*JobWorker `protobuf:"bytes,1211,rep,name=workers,proto3" json:"workers,omitempty"`       // not in lists
+	// For a stage of a pipeline:
+	From         []string `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"` // as in JobSpec
+	FromAll      []string `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`
+	After        []string `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`
+	Skipped      uint64   `protobuf:"varint,2465,opt,name=skipped,proto3" json:"skipped,omitempty"`                               // inputs that have not run, because an earlier job lacks a result; their errors have the kind skipped
+	SkippedTasks uint64   `protobuf:"varint,2466,opt,name=skipped_tasks,json=skippedTasks,proto3" json:"skipped_tasks,omitempty"` // those among failed in which no input has failed by itself
+	// Only with GetJob.inspect, and in the answer to RetryJob: all jobs of its pipeline that the caller can see, including this one.
+	// Each comes after its earlier jobs, and has no stages itself. Empty if the job is in no pipeline.
+	Stages        []*Job `protobuf:"bytes,2467,rep,name=stages,proto3" json:"stages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12321,6 +12355,48 @@ func (x *Job) GetStragglers() []*Straggler {
 func (x *Job) GetWorkers() []*JobWorker {
 	if x != nil {
 		return x.Workers
+	}
+	return nil
+}
+
+func (x *Job) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Job) GetFromAll() []string {
+	if x != nil {
+		return x.FromAll
+	}
+	return nil
+}
+
+func (x *Job) GetAfter() []string {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *Job) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *Job) GetSkippedTasks() uint64 {
+	if x != nil {
+		return x.SkippedTasks
+	}
+	return 0
+}
+
+func (x *Job) GetStages() []*Job {
+	if x != nil {
+		return x.Stages
 	}
 	return nil
 }
@@ -21927,7 +22003,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xf4\x06\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xbc\a\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -21952,7 +22028,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
 	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12+\n" +
 	"\x11fold_matches_keys\x18\xbd\a \x01(\bR\x0ffoldMatchesKeys\x121\n" +
-	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x1a8\n" +
+	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12\x13\n" +
+	"\x04from\x18\x9e\x13 \x03(\tR\x04from\x12\x1a\n" +
+	"\bfrom_all\x18\x9f\x13 \x03(\tR\afromAll\x12\x15\n" +
+	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -22454,7 +22533,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xbb\r\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xeb\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -22525,7 +22604,13 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"stragglers\x18\xba\t \x03(\v2\x12.farm.v1.StragglerR\n" +
 	"stragglers\x12-\n" +
-	"\aworkers\x18\xbb\t \x03(\v2\x12.farm.v1.JobWorkerR\aworkersB\r\n" +
+	"\aworkers\x18\xbb\t \x03(\v2\x12.farm.v1.JobWorkerR\aworkers\x12\x13\n" +
+	"\x04from\x18\x9e\x13 \x03(\tR\x04from\x12\x1a\n" +
+	"\bfrom_all\x18\x9f\x13 \x03(\tR\afromAll\x12\x15\n" +
+	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x12\x19\n" +
+	"\askipped\x18\xa1\x13 \x01(\x04R\askipped\x12$\n" +
+	"\rskipped_tasks\x18\xa2\x13 \x01(\x04R\fskippedTasks\x12%\n" +
+	"\x06stages\x18\xa3\x13 \x03(\v2\f.farm.v1.JobR\x06stagesB\r\n" +
 	"\v_stopped_at\"u\n" +
 	"\tJobWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -23898,166 +23983,167 @@ var file_farm_proto_depIdxs = []int32{
 	122, // 215: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
 	121, // 216: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
 	120, // 217: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	119, // 218: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	133, // 219: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	142, // 220: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	41,  // 221: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	204, // 222: farm.v1.Status.security:type_name -> farm.v1.Security
-	129, // 223: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	126, // 224: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	127, // 225: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	141, // 226: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	194, // 227: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	130, // 228: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	134, // 229: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	157, // 230: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	157, // 231: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	143, // 232: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	146, // 233: farm.v1.Event.output:type_name -> farm.v1.Output
-	147, // 234: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	79,  // 235: farm.v1.Event.task:type_name -> farm.v1.Task
-	156, // 236: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	163, // 237: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	162, // 238: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	162, // 239: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	146, // 240: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	147, // 241: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	155, // 242: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	151, // 243: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	153, // 244: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	150, // 245: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	149, // 246: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	166, // 247: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 248: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	166, // 249: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	154, // 250: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	162, // 251: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	162, // 252: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	157, // 253: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	240, // 254: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 255: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	165, // 256: farm.v1.Complete.put:type_name -> farm.v1.Item
-	82,  // 257: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 258: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	182, // 259: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	183, // 260: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	188, // 261: farm.v1.Complete.access:type_name -> farm.v1.Access
-	164, // 262: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	166, // 263: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	158, // 264: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	166, // 265: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	166, // 266: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	168, // 267: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	166, // 268: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	166, // 269: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	166, // 270: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	166, // 271: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	166, // 272: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 273: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 274: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 275: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	176, // 276: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	177, // 277: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	178, // 278: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	162, // 279: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	162, // 280: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	162, // 281: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	162, // 282: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	152, // 283: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	177, // 284: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	150, // 285: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	149, // 286: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	64,  // 287: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	184, // 288: farm.v1.Assign.load:type_name -> farm.v1.Load
-	185, // 289: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	166, // 290: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	180, // 291: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	181, // 292: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	157, // 293: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	167, // 294: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	179, // 295: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	166, // 296: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	165, // 297: farm.v1.Load.items:type_name -> farm.v1.Item
-	186, // 298: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	162, // 299: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	187, // 300: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	165, // 301: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	187, // 302: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	189, // 303: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 304: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	165, // 305: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	188, // 306: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 307: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	187, // 308: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	187, // 309: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	193, // 310: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	110, // 311: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 312: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	194, // 313: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	194, // 314: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 315: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 316: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	205, // 317: farm.v1.Security.token:type_name -> farm.v1.Token
-	205, // 318: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	205, // 319: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	214, // 320: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 321: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 322: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	224, // 323: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	226, // 324: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	227, // 325: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	166, // 326: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	226, // 327: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	225, // 328: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	241, // 329: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	79,  // 330: farm.v1.Step.failed:type_name -> farm.v1.Task
-	229, // 331: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	229, // 332: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 333: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 334: farm.v1.Farm.One:input_type -> farm.v1.Call
-	144, // 335: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	219, // 336: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	148, // 337: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	159, // 338: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	161, // 339: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	169, // 340: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	171, // 341: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	173, // 342: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	135, // 343: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	173, // 344: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	137, // 345: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	139, // 346: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	195, // 347: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	196, // 348: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	200, // 349: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	197, // 350: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	198, // 351: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	202, // 352: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 353: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 354: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	145, // 355: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	220, // 356: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	175, // 357: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	160, // 358: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	161, // 359: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	170, // 360: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	172, // 361: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	174, // 362: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	136, // 363: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	174, // 364: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	138, // 365: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	140, // 366: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	133, // 367: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	201, // 368: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	201, // 369: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	201, // 370: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	199, // 371: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	203, // 372: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	353, // [353:373] is the sub-list for method output_type
-	333, // [333:353] is the sub-list for method input_type
-	333, // [333:333] is the sub-list for extension type_name
-	333, // [333:333] is the sub-list for extension extendee
-	0,   // [0:333] is the sub-list for field type_name
+	119, // 218: farm.v1.Job.stages:type_name -> farm.v1.Job
+	119, // 219: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	133, // 220: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	142, // 221: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	41,  // 222: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	204, // 223: farm.v1.Status.security:type_name -> farm.v1.Security
+	129, // 224: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	126, // 225: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	127, // 226: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	141, // 227: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	194, // 228: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	130, // 229: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	134, // 230: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	157, // 231: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	157, // 232: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	143, // 233: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	146, // 234: farm.v1.Event.output:type_name -> farm.v1.Output
+	147, // 235: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	79,  // 236: farm.v1.Event.task:type_name -> farm.v1.Task
+	156, // 237: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	163, // 238: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	162, // 239: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	162, // 240: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	146, // 241: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	147, // 242: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	155, // 243: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	151, // 244: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	153, // 245: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	150, // 246: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	149, // 247: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	166, // 248: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 249: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	166, // 250: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	154, // 251: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	162, // 252: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	162, // 253: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	157, // 254: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	240, // 255: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 256: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	165, // 257: farm.v1.Complete.put:type_name -> farm.v1.Item
+	82,  // 258: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 259: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	182, // 260: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	183, // 261: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	188, // 262: farm.v1.Complete.access:type_name -> farm.v1.Access
+	164, // 263: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	166, // 264: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	158, // 265: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	166, // 266: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	166, // 267: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	168, // 268: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	166, // 269: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	166, // 270: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	166, // 271: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	166, // 272: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	166, // 273: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 274: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 275: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 276: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	176, // 277: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	177, // 278: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	178, // 279: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	162, // 280: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	162, // 281: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	162, // 282: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	162, // 283: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	152, // 284: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	177, // 285: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	150, // 286: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	149, // 287: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	64,  // 288: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	184, // 289: farm.v1.Assign.load:type_name -> farm.v1.Load
+	185, // 290: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	166, // 291: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	180, // 292: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	181, // 293: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	157, // 294: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	167, // 295: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	179, // 296: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	166, // 297: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	165, // 298: farm.v1.Load.items:type_name -> farm.v1.Item
+	186, // 299: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	162, // 300: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	187, // 301: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	165, // 302: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	187, // 303: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	189, // 304: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 305: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	165, // 306: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	188, // 307: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 308: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	187, // 309: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	187, // 310: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	193, // 311: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	110, // 312: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 313: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	194, // 314: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	194, // 315: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 316: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 317: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	205, // 318: farm.v1.Security.token:type_name -> farm.v1.Token
+	205, // 319: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	205, // 320: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	214, // 321: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 322: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 323: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	224, // 324: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	226, // 325: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	227, // 326: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	166, // 327: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	226, // 328: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	225, // 329: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	241, // 330: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	79,  // 331: farm.v1.Step.failed:type_name -> farm.v1.Task
+	229, // 332: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	229, // 333: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 334: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 335: farm.v1.Farm.One:input_type -> farm.v1.Call
+	144, // 336: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	219, // 337: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	148, // 338: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	159, // 339: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	161, // 340: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	169, // 341: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	171, // 342: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	173, // 343: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	135, // 344: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	173, // 345: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	137, // 346: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	139, // 347: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	195, // 348: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	196, // 349: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	200, // 350: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	197, // 351: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	198, // 352: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	202, // 353: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 354: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 355: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	145, // 356: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	220, // 357: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	175, // 358: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	160, // 359: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	161, // 360: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	170, // 361: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	172, // 362: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	174, // 363: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	136, // 364: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	174, // 365: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	138, // 366: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	140, // 367: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	133, // 368: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	201, // 369: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	201, // 370: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	201, // 371: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	199, // 372: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	203, // 373: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	354, // [354:374] is the sub-list for method output_type
+	334, // [334:354] is the sub-list for method input_type
+	334, // [334:334] is the sub-list for extension type_name
+	334, // [334:334] is the sub-list for extension extendee
+	0,   // [0:334] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
