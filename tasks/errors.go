@@ -52,6 +52,8 @@ var (
 var (
 	// ErrStopped is returned if a job has reached the limit of Map.StopAfter. The error also matches ErrCancelled.
 	ErrStopped = record.ErrStopped
+	// ErrSkipped matches the error of an input that has not run, because an earlier job of its pipeline lacks a result.
+	ErrSkipped = record.ErrSkipped
 	// ErrDetached lets a map end without cancelling its job, and a step without stopping its loop. Make it the cause of the map's context, with
 	// context.WithCancelCause, for example when the program gets SIGTERM.
 	ErrDetached = record.ErrDetached
@@ -63,11 +65,11 @@ var (
 type ReplayError = rerun.Error
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
-// ErrCancelled, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is the
+// ErrCancelled, ErrSkipped, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is the
 // corresponding word.
 type TaskError struct {
 	Task    string   // ID of the task
-	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, interrupted, denied or internal; error if a handler or a deployed method has returned one; for handlers also stuck
+	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, skipped, interrupted, denied or internal; error if a handler or a deployed method has returned one; for handlers also stuck
 	Message string   // text for people; positions in a cell are LINE:COLUMN
 	Stack   []string // stack of a panic, innermost frame first
 }
@@ -128,7 +130,7 @@ func exported(err error) error {
 }
 
 // kindErrors maps a TaskError.Kind to the corresponding error of this package.
-var kindErrors = map[string]error{"cancelled": ErrCancelled, "conflict": ErrConflict, "limit": ErrLimit, "not-found": ErrNotFound, "invalid": ErrInvalid, "denied": ErrDenied}
+var kindErrors = map[string]error{"cancelled": ErrCancelled, "skipped": ErrSkipped, "conflict": ErrConflict, "limit": ErrLimit, "not-found": ErrNotFound, "invalid": ErrInvalid, "denied": ErrDenied}
 
 // Is reports whether target is the error that corresponds to the kind.
 func (e *TaskError) Is(target error) bool { return target == kindErrors[e.Kind] }

@@ -626,6 +626,10 @@ type Job struct {
 	SecondAttempts, SecondAttemptsWon uint64
 	ExtraTime                         time.Duration
 
+	// Skipped is the number of inputs of a stage that have not run, because an earlier job lacks a result. SkippedTasks is the
+	// number of tasks among Failed in which no input has failed by itself.
+	Skipped, SkippedTasks uint64
+
 	lists *jobLists
 }
 
@@ -647,6 +651,7 @@ func newJob(j *api.Job) *Job {
 	job.LeastRetries, job.lists = int(j.GetLeastRetries()), newJobLists(j)
 	job.SecondAttempts, job.SecondAttemptsWon, job.ExtraTime = j.GetSecondAttempts(), j.GetSecondAttemptsWon(), time.Duration(j.GetExtraTime())
 	job.Reuse, job.Reused = j.GetReuses(), j.GetReused()
+	job.Skipped, job.SkippedTasks = j.GetSkipped(), j.GetSkippedTasks()
 	if s := j.GetSpec(); s != nil {
 		job.KeepFailedFiles = s.KeepFailedFiles
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)

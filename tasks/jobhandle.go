@@ -48,10 +48,12 @@ func (h *JobHandle) Watch(ctx context.Context) iter.Seq2[*Job, error] {
 				yield(nil, record.Explain(last.Incomplete, err))
 				return
 			}
-			if *j != last && !yield(j, nil) {
+			counts := *j
+			counts.lists = nil // each answer has its own pointer
+			if counts != last && !yield(j, nil) {
 				return
 			}
-			last = *j
+			last = counts
 			if !j.Finished.IsZero() {
 				return
 			}

@@ -46,14 +46,21 @@ func (s Straggler) Remedy() string { return s.remedy }
 type jobLists struct {
 	workers    []JobWorker
 	stragglers []Straggler
+
+	from, fromAll, after []string
+	stages               []*Job
 }
 
 // newJobLists returns nil if the lists are empty.
 func newJobLists(j *api.Job) *jobLists {
-	if len(j.GetWorkers())+len(j.GetStragglers()) == 0 {
+	earlier := len(j.GetFrom()) + len(j.GetFromAll()) + len(j.GetAfter())
+	if len(j.GetWorkers())+len(j.GetStragglers())+len(j.GetStages())+earlier == 0 {
 		return nil
 	}
-	l := &jobLists{}
+	l := &jobLists{from: j.From, fromAll: j.FromAll, after: j.After}
+	for _, stage := range j.Stages {
+		l.stages = append(l.stages, newJob(stage))
+	}
 	for _, w := range j.Workers {
 		l.workers = append(l.workers, JobWorker{w.Id, w.Done, w.Failures, time.Duration(w.Mean), w.Rests})
 	}
@@ -93,7 +100,7 @@ func (j *Job) Suspects() (workers []string, retries int) {
 		}
 	}
 	retries = len(workers) + 1 // a job that has stopped early may not have met all broken machines
-	isSpoiled := j.Failed > j.Cancelled && j.Kind != string(kinds.Cell) && j.LeastRetries < retries
+	isSpoiled := j.Failed > j.Cancelled+j.SkippedTasks && j.Kind != string(kinds.Cell) && j.LeastRetries < retries
 	if !isSpoiled || len(workers) == 0 || len(workers) == len(j.Workers()) {
 		return nil, 0
 	}

@@ -14,6 +14,7 @@ import (
 var (
 	ErrIncomplete = errors.New("incomplete job")
 	ErrCancelled  = errors.New("cancelled")
+	ErrSkipped    = errors.New("skipped")
 	ErrStopped    = errors.New("too many inputs have failed")
 	ErrDetached   = errors.New("detached")
 )
