@@ -45,9 +45,11 @@ func newJobRow(j *tasks.Job, now time.Time) jobRow {
 func (r jobRow) Runs() string { return firstLine(cmp.Or(r.Command, r.Call)) }
 
 // Look returns the word for the state of the job. A job that a failure has stopped is cancelled, and one that is stuck
-// is running or open, but a reader must not take them for such.
+// is running or open, but a reader must not take them for such. A stage in which no input has failed by itself is not the cause.
 func (r jobRow) Look() string {
-	switch {
+	switch hasEnded := !r.Finished.IsZero(); {
+	case hasEnded && r.Skipped > 0 && r.FailedTasks() == 0 && r.Disturbed == "":
+		return "skipped"
 	case r.Stopped != "" && r.State == "cancelled":
 		return "failed"
 	case r.Waiting.Stuck && r.Running == 0:
@@ -56,8 +58,33 @@ func (r jobRow) Look() string {
 	return r.State
 }
 
-// FailedTasks returns the number of failed tasks of the job and its fold. Cancelled tasks do not count.
-func (r jobRow) FailedTasks() uint64 { return r.Failed + r.FoldFailed - r.CancelledTasks() }
+// earlierJob is a job that a stage waits for.
+type earlierJob struct {
+	Use string // words before its ID
+	ID  string
+}
+
+// EarlierJobs returns the jobs that a stage of a pipeline waits for.
+func (r jobRow) EarlierJobs() (jobs []earlierJob) {
+	add := func(use string, ids []string) {
+		for _, id := range ids {
+			jobs = append(jobs, earlierJob{use, id})
+		}
+	}
+	from, fromAll, after := r.Earlier()
+	add("from", from)
+	add("from all of", fromAll)
+	add("after", after)
+	return jobs
+}
+
+// Pipeline returns the jobs of the job's pipeline in their order.
+func (r jobRow) Pipeline() (rows []jobRow) {
+	for _, j := range r.Stages() {
+		rows = append(rows, newJobRow(j, time.Now()))
+	}
+	return rows
+}
 
 // CancelledTasks returns the number of cancelled tasks of the job and its fold.
 func (r jobRow) CancelledTasks() uint64 { return r.Cancelled + r.FoldCancelled }
@@ -81,7 +108,31 @@ func unfinishedJobs(ctx context.Context, v *visit) (rows []jobRow, more bool, er
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b jobRow) int { return b.Created.Compare(a.Created) })
-	return rows[:min(len(rows), overviewJobs)], len(rows) > overviewJobs, nil
+	return inStageOrder(rows[:min(len(rows), overviewJobs)]), len(rows) > overviewJobs, nil
+}
+
+// inStageOrder moves the earlier jobs of each stage in front of it. All other jobs keep their order.
+func inStageOrder(rows []jobRow) (ordered []jobRow) {
+	pending := map[string]jobRow{}
+	for _, r := range rows {
+		pending[r.ID] = r
+	}
+	var add func(id string)
+	add = func(id string) {
+		r, isPending := pending[id]
+		if !isPending {
+			return
+		}
+		delete(pending, id)
+		for _, earlier := range r.EarlierJobs() {
+			add(earlier.ID)
+		}
+		ordered = append(ordered, r)
+	}
+	for _, r := range rows {
+		add(r.ID)
+	}
+	return ordered
 }
 
 type jobListData struct {
@@ -105,7 +156,7 @@ func jobsPage(ctx context.Context, v *visit) (*screen, error) {
 		rows[i] = newJobRow(j, time.Now())
 	}
 	d.More = len(jobs) == maxJobs
-	d.List, err = pageOf(v, here, rows)
+	d.List, err = pageOf(v, here, inStageOrder(rows))
 	return &screen{Title: "Jobs", Command: command("job list", filterForm{"state": d.State}.flags()...), Every: paceFor(len(jobs)), Data: d}, err
 }
 
@@ -184,6 +235,7 @@ func loadTotal(ctx context.Context, c *tasks.Client, j *tasks.Job) (*display, er
 // jobFailures has the first inputs that have no result.
 type jobFailures struct {
 	Failed    []failedInput
+	Skipped   []failedInput // an earlier job of the pipeline has no result for them
 	Cancelled []failedInput // such as the rest of a job that has stopped early
 	More      bool
 }
@@ -214,8 +266,11 @@ func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailure
 
 func (l *jobFailures) add(f *tasks.InputError) {
 	rows := &l.Failed
-	if errors.Is(f.Err, tasks.ErrCancelled) {
+	switch {
+	case errors.Is(f.Err, tasks.ErrCancelled):
 		rows = &l.Cancelled
+	case errors.Is(f.Err, tasks.ErrSkipped):
+		rows = &l.Skipped
 	}
 	if len(*rows) == PageRows {
 		l.More = true
@@ -249,6 +304,9 @@ func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor stri
 	for i, r := range page.Results[p.First-1 : p.Last] {
 		row := &g.Rows[i]
 		row.Task, row.State, row.Cells = r.Task, r.State, append([]string{clip(string(r.Input), maxLine)}, row.Cells...)
+		if r.Error != nil && errors.Is(r.Error, tasks.ErrSkipped) {
+			row.State = "skipped"
+		}
 	}
 	if p.Next == "" && page.Next != "" {
 		p.Next = address("job", "id", j.ID, "cursor", page.Next)

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/waiting"
 )
 
 // JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.
 type JobWait struct {
 	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label, arch, grant, folder, level, token,
 	// cpus, memory, resource, lifetime and draining. The others are busy, paused, queue-limit, key-limit, job-limit, disk,
-	// node-memory, failures, turn, condition, deadlock, dependency, backoff, start-time, input and retry. Later versions can add causes.
+	// node-memory, failures, turn, condition, deadlock, dependency, earlier-job, backoff, start-time, input and retry. Later versions can add causes.
 	Cause  string
 	Text   string // for people; it continues "waits for"
 	Remedy string // empty if nobody needs to act, or if Text contains it
@@ -56,11 +57,12 @@ func (c *Client) InspectJob(ctx context.Context, id string) (*Job, error) {
 }
 
 // TimeFor estimates the time in which the job would finish a number of further inputs. It returns 0 if the farm cannot tell:
-// while nothing runs, until half as many inputs have ended as run at once, and if a straggler has already run for longer than
-// the estimate. The job must come from InspectJob or Jobs.
+// while nothing runs, while inputs wait for an earlier job, until half as many inputs have ended as run at once, and if a
+// straggler has already run for longer than the estimate. The job must come from InspectJob or Jobs.
 func (j *Job) TimeFor(inputs uint64) time.Duration {
 	const longest = 100 * 365 * 24 * time.Hour
-	if j.Rate == 0 || j.Running == 0 || 2*(j.Succeeded+j.Failed) < j.Running {
+	hasPace := j.Rate > 0 && j.Running > 0 && 2*(j.Succeeded+j.Failed) >= j.Running
+	if !hasPace || j.Waiting.Cause == string(waiting.EarlierJob) {
 		return 0
 	}
 	estimate := time.Duration(min(float64(inputs)/j.Rate, longest.Seconds()) * float64(time.Second))
@@ -75,7 +77,8 @@ func (j *Job) Remaining() time.Duration {
 	if j.Inputs == 0 {
 		return j.TimeFor(j.Total - min(j.Succeeded+j.Failed, j.Total))
 	}
-	return j.TimeFor(j.Inputs - min(j.Done+j.Failed, j.Inputs)) // a failed task has at least one failed input
+	ended := j.Done + j.Skipped + j.Failed - j.SkippedTasks // a failed task has at least one failed input
+	return j.TimeFor(j.Inputs - min(ended, j.Inputs))
 }
 
 // RemoveJob removes a job that has ended, with its tasks, results, checkpoints, files and program. The namespace of its fold stays.

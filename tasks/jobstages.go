@@ -24,3 +24,10 @@ func (j *Job) Stages() []*Job {
 	}
 	return j.lists.stages
 }
+
+// FailedTasks returns the number of failed tasks of the job and its fold. Cancelled and skipped tasks do not count.
+//
+// It serves farm's own tools, and other programs do not need it.
+func (j *Job) FailedTasks() uint64 {
+	return j.Failed - j.Cancelled - j.SkippedTasks + j.FoldFailed - j.FoldCancelled
+}

@@ -32,6 +32,7 @@ type Overview struct {
 
 	FailedJob string // the job that the problem of the failed tasks names, or empty
 	Answers   int    // number of failed tasks whose errors are answers; Tasks and Failures leave them out
+	Skipped   int    // number of tasks of pipelines whose inputs were skipped; Tasks and Failures leave them out too
 }
 
 // QueueActivity describes the tasks of a queue, now and in the last ten minutes.
@@ -96,7 +97,7 @@ func (c *Client) Overview(ctx context.Context) (*Overview, error) {
 		o.OtherFailures -= int(g.Count)
 	}
 	o.FailedJob, o.Answers = v.GetFailedJob(), int(v.GetAnswers())
-	o.RetryingTasks = int(v.GetRetryingTasks())
+	o.RetryingTasks, o.Skipped = int(v.GetRetryingTasks()), int(count("skipped"))
 	for _, g := range v.GetRetrying() {
 		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message, Method: g.Method})
 	}

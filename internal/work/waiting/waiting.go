@@ -43,6 +43,7 @@ const (
 	Condition  Cause = "condition"
 	Deadlock   Cause = "deadlock"
 	Dependency Cause = "dependency"
+	EarlierJob Cause = "earlier-job" // its stage of a pipeline needs a result or the end of another job
 	Backoff    Cause = "backoff"
 	StartTime  Cause = "start-time"
 	Input      Cause = "input" // a job lacks the end of its input

@@ -42,11 +42,12 @@ func NodeCommands(streams *console.Streams, farm *connect.Connector) []*cli.Comm
 
 func (a *actions) statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "show the cluster: leader, problems, nodes, workers, tasks, queues", UsageText: "farm status [flags]", Flags: cmdline.ClientFlags(),
+		Name: "status", Usage: "show the cluster: leader, problems, nodes, workers, tasks, queues, pipelines", UsageText: "farm status [flags]", Flags: cmdline.ClientFlags(),
 		Description: "Without a majority of the nodes, the command shows the view of each node within 3 seconds, and ends with exit " +
 			"code 3.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			var loops, finished []*tasks.Loop
+			var pipelines [][]*tasks.Job
 			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
 				s, err := conn.Status(ctx)
 				if err != nil || s.Level < feature.Floor { // such a farm answers no other call
@@ -55,10 +56,13 @@ func (a *actions) statusCommand() *cli.Command {
 				if loops, err = conn.Loops(ctx); err == nil {
 					finished, err = conn.FinishedLoops(ctx)
 				}
+				if err == nil {
+					pipelines, err = readPipelines(ctx, conn, s)
+				}
 				return s, err
 			}
 			return a.showHealth(c, read, func(s *tasks.Status) error {
-				return a.printStatus(s, loops, finished, c.Bool("json"))
+				return a.printStatus(s, loops, finished, pipelines, c.Bool("json"))
 			}, func(views []tasks.NodeView) error {
 				return a.io.PrintObject(c.Bool("json"), view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
 			})
@@ -66,7 +70,7 @@ func (a *actions) statusCommand() *cli.Command {
 	}
 }
 
-func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, asJSON bool) error {
+func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, pipelines [][]*tasks.Job, asJSON bool) error {
 	object := view.Status(s)
 	for _, l := range loops {
 		object.Loops = append(object.Loops, view.Loop(l))
@@ -74,8 +78,15 @@ func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, as
 	for _, l := range finished {
 		object.FinishedLoops = append(object.FinishedLoops, view.Loop(l))
 	}
+	for _, stages := range pipelines {
+		object.Pipelines = append(object.Pipelines, view.Pipeline(stages))
+	}
 	return a.io.PrintObject(asJSON, object, func() {
 		a.showStatus(s)
+		for _, stages := range pipelines {
+			fmt.Fprintln(a.io.Out)
+			view.PrintStages(a.io, stages)
+		}
 		a.showLoops(object.Loops)
 		a.showFinishedLoops(object.FinishedLoops)
 	})

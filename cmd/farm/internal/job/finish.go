@@ -48,7 +48,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	}
 	watch := a.watchJob(ctx, conn, run.ID)
 	defer watch.stop()
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
+	bar := a.showProgress(watch, (&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
 	failed, err := results.addAll(o.outcomes(a.io.WithRemarks(ctx), run), o.maxFailures)
 	if results.lines.flush() != nil && !detached(ctx) && !o.endedEarly { // the last lines can fail after the loop, when the map no longer cancels its job

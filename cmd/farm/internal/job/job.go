@@ -47,7 +47,7 @@ func (a *actions) jobLsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list jobs, the newest first", UsageText: "farm job list [flags]",
 		Description: "List unfinished jobs, and finished ones until the end of their retention period. DONE counts inputs, and STORED is the space that " +
-			"\"farm job remove\" frees at most.",
+			"\"farm job remove\" frees at most. If the list has stages of a pipeline, PIPELINE has their skipped inputs and earlier jobs.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "state", Usage: "select only jobs in `STATE`: " + strings.Join(view.JobStates, ", "), Destination: &f.State},
 			&cli.IntFlag{Name: "limit", Usage: "list at most `N` jobs", Value: 100, Destination: &f.Limit}),
@@ -70,7 +70,11 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 	if err != nil {
 		return err
 	}
-	t := a.io.Table("ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK", "BY", "STORED", "RUNS").KeepReadable("RUNS", "FOLDED", "TOOK")
+	columns := []string{"ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK", "BY", "STORED", "RUNS"}
+	if slices.ContainsFunc(list, (*tasks.Job).IsStage) {
+		columns = append(columns, "PIPELINE")
+	}
+	t := a.io.Table(columns...).KeepReadable(columns[len(columns)-1], "FOLDED", "TOOK")
 	for _, j := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Job(j)); err != nil {
@@ -82,8 +86,9 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 		if j.Folds > 0 {
 			folded = fmt.Sprintf("%d/%d", j.Folded, j.Folds)
 		}
-		t.Row(j.ID, j.State, view.DoneText(j), failedTasks(j), folded, a.io.TimeText(j.Created), jobDuration(j),
-			j.By, view.SizeText(j.StoredBytes), shortenText(cmp.Or(j.Command, j.Call)))
+		cells := []any{j.ID, j.State, view.DoneText(j), j.FailedTasks(), folded, a.io.TimeText(j.Created), jobDuration(j),
+			j.By, view.SizeText(j.StoredBytes), shortenText(cmp.Or(j.Command, j.Call)), stageSummary(j)}
+		t.Row(cells[:len(columns)]...)
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
 		t.Print()
@@ -136,7 +141,8 @@ func (a *actions) jobShowCommand() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "show a job", UsageText: "farm job show [flags] ID", Flags: cmdline.ClientFlags(),
 		Description: "A task of a job runs many inputs. \"Done\" counts the inputs with a result. \"Used\" has the processor time of all attempts " +
-			"together, and the greatest memory of one of them.",
+			"together, and the greatest memory of one of them. \"Skipped\" counts the inputs for which an earlier job has no result. " +
+			"For a job of a pipeline, a table of all stages follows.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			j, err := conn.InspectJob(ctx, args[0])
 			if err != nil {
@@ -152,20 +158,32 @@ func (a *actions) jobShowCommand() *cli.Command {
 			}
 			return a.io.PrintObject(c.Bool("json"), object, func() {
 				a.showJob(j, first, firstFailure(ctx, conn, j))
+				if len(j.Stages()) > 0 {
+					fmt.Fprintln(a.io.Out)
+					view.PrintStages(a.io, j.Stages())
+				}
 				if j.Waiting.Tasks > 0 || j.Waiting.Text != "" && j.Incomplete == "" { // the line "incomplete" explains a wait for inputs
 					a.io.Message("%s", j.WaitText())
+				}
+				for _, earlier := range earlierStages(j) {
+					if earlier.Waiting.Stuck {
+						a.io.Message("%s", earlier.WaitText())
+					}
 				}
 			})
 		}),
 	}
 }
 
-// failedTasks returns the number of a job's failed tasks, with its folds and without the cancelled ones.
-func failedTasks(j *tasks.Job) uint64 { return j.Failed - j.Cancelled + j.FoldFailed - j.FoldCancelled }
-
-// firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled.
+// firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled or skipped.
 func firstFailure(ctx context.Context, conn *connect.Connection, j *tasks.Job) string {
-	if j.FirstError == "" || j.Cancelled+j.FoldCancelled > 0 && failedTasks(j) == 0 {
+	if j.Skipped > 0 {
+		if f := failedInput(ctx, conn, j); f != nil {
+			return f.Task
+		}
+		return ""
+	}
+	if j.FirstError == "" || j.Cancelled+j.FoldCancelled > 0 && j.FailedTasks() == 0 {
 		return ""
 	}
 	if i, err := conn.Get(ctx, j.FirstError); err == nil && i.State == tasks.Cancelled {
@@ -190,6 +208,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("kind", j.Kind)
 	line("call", j.Call)
 	line("command", j.Command)
+	line("earlier", view.EarlierText(j))
 	line("folder", j.Folder)
 	line("not seen", j.Unseen)
 	line("program", view.SizeText(j.ProgramBytes))
@@ -212,6 +231,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	if j.Reuse {
 		line("reused", reuseText(j))
 	}
+	line("skipped", j.Skipped)
 	line("retries", j.Retries)
 	if j.LeastRetries > 0 {
 		line("each input", fmt.Sprintf("may try again %d %s (--retries)", j.LeastRetries, present.Noun(j.LeastRetries, "time")))
@@ -219,7 +239,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("tasks", j.Total)
 	line("running", j.Running)
 	line("succeeded", j.Succeeded)
-	line("failed", j.Failed-j.Cancelled)
+	line("failed", j.Failed-j.Cancelled-j.SkippedTasks)
 	line("cancelled", j.Cancelled+j.FoldCancelled)
 	line("folded", j.Folded)
 	line("fold failed", j.FoldFailed-j.FoldCancelled)
@@ -282,7 +302,7 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	}
 	watch := a.watchJob(ctx, conn, id)
 	defer watch.stop()
-	bar := a.io.Progress((&jobProgress{watch: watch, begun: time.Now()}).line)
+	bar := a.showProgress(watch, (&jobProgress{watch: watch, begun: time.Now()}).line)
 	defer bar.End()
 	j, err = conn.JobHandle(id).Wait(ctx)
 	bar.End()
@@ -337,6 +357,9 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if n := int(j.FoldFailed - j.FoldCancelled); n > 0 {
 		counts += fmt.Sprintf(", %d %s failed", n, present.Noun(n, "fold"))
 	}
+	if j.Skipped > 0 {
+		counts += fmt.Sprintf(", %d %s skipped", j.Skipped, present.Noun(int(j.Skipped), "input"))
+	}
 	if j.Incomplete == "" {
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
 	}
@@ -351,7 +374,9 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 	}
-	if j.FirstError != "" {
+	if j.Skipped > 0 {
+		a.tellFirstCause(ctx, conn, j.ID)
+	} else if j.FirstError != "" {
 		if i, e := conn.Get(ctx, j.FirstError); e == nil && i.Error != nil {
 			a.io.Message("task %s:", i.ID)
 			work.PrintFailure(a.io, work.Source{Name: "program"}, i.Error, "  ")

@@ -21,7 +21,7 @@ import (
 func (a *actions) jobFailuresCommand() *cli.Command {
 	return &cli.Command{
 		Name: "failures", Usage: "list the failed inputs of a job", UsageText: "farm job failures [flags] ID",
-		Description: "An input appears in the list when its task has no retries left. The column INPUT counts from 0. Cancelled inputs come last, " +
+		Description: "An input appears in the list when its task has no retries left. The column INPUT counts from 0. An input that a stage of a pipeline has skipped keeps its place, and its error names the job with the cause. Cancelled inputs come last, " +
 			"and a terminal shows only their number. With --json all appear, in no particular order. \"farm job retry\" runs the inputs again.",
 		Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {

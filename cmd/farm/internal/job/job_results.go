@@ -125,7 +125,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		watch := a.watchJob(ctx, conn, id)
 		defer watch.stop()
 		progress := &jobProgress{watch: watch, begun: time.Now()}
-		endBar = a.io.Progress(func() string { return progress.line() + work.TransferText(conn.Transfers()) }).End
+		endBar = a.showProgress(watch, func() string { return progress.line() + work.TransferText(conn.Transfers()) }).End
 	}
 	failed, err := results.addAll(conn.JobResultsWith(ctx, id, o.resultOptions()), o.maxFailures)
 	endBar()

@@ -6,7 +6,9 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/front/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/work/waiting"
 	"farm/tasks"
 )
 
@@ -46,6 +48,8 @@ func progressLine(j *tasks.Job, done, submitted, total int64, passed time.Durati
 func speedText(j *tasks.Job, left, done int64, passed time.Duration) string {
 	switch {
 	case j == nil:
+	case j.Waiting.Cause == string(waiting.EarlierJob): // that job sets the pace
+		return view.WaitsText(j)
 	case j.Waiting.Tasks > 0 && j.Running == 0:
 		return "waiting (" + j.Waiting.Cause + ")"
 	case j.Rate > 0 && j.TimeFor(uint64(left)) > 0:
@@ -106,15 +110,12 @@ func jobLine(first, j *tasks.Job, passed time.Duration) string {
 		}
 		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, speedText(j, 0, done-before, passed))
 	}
-	line := console.Bar(done, all) + "  " + speedText(j, max(all-done, 0), max(done-before, 0), passed)
+	line := console.Bar(done, all) + "  " + speedText(j, max(all-done-int64(j.Skipped), 0), max(done-before, 0), passed)
 	if j.Inputs > 0 && j.Folds > 0 {
 		line += fmt.Sprintf("  %d/%d tasks folded", j.Folded, j.Folds)
 	}
-	if f := failedTasks(j); f > 0 {
-		line += fmt.Sprintf("  %d failed", f)
-	}
-	if n := j.Cancelled + j.FoldCancelled; n > 0 {
-		line += fmt.Sprintf("  %d cancelled", n)
+	for _, missing := range view.MissingTexts(j) {
+		line += "  " + missing
 	}
 	return line
 }

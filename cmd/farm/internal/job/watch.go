@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -14,7 +15,8 @@ import (
 // jobAskEvery is the interval between two requests for the state of a job.
 const jobAskEvery = time.Second
 
-// jobWatch follows a job while a command waits for it, and tells the user when the job is stuck or has stragglers.
+// jobWatch follows a job while a command waits for it, and tells the user when the job or an earlier stage of its
+// pipeline is stuck or has stragglers.
 type jobWatch struct {
 	last atomic.Pointer[tasks.Job] // nil before the first answer
 	stop func()
@@ -29,8 +31,9 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 		running.Wait()
 	}}
 	running.Go(func() {
-		var notes stuckNotes
+		notes := map[string]*stuckNotes{} // by job
 		late := stragglerNotes{}
+		var plain stageNotes
 		for pause := jobAskEvery / 4; ; pause = jobAskEvery {
 			select {
 			case <-time.After(pause):
@@ -46,11 +49,18 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 				awaitSlurm(&j.Waiting, a.fleet.PendingReason())
 			}
 			w.last.Store(j)
-			if notes.due(j.Waiting) {
-				a.io.Message("%s", j.WaitText())
+			stages := append(earlierStages(j), j)
+			if len(stages) > 1 && !a.io.CanReplaceLine() && plain.due(stages, time.Now()) {
+				a.io.Message("%s", console.Visible(plain.told))
 			}
-			for _, s := range late.due(j.Stragglers()) {
-				a.io.Message("%s; %s", console.Visible(s.String()), s.Remedy())
+			for _, stage := range stages {
+				notes[stage.ID] = cmp.Or(notes[stage.ID], &stuckNotes{})
+				if notes[stage.ID].due(stage.Waiting) {
+					a.io.Message("%s", stage.WaitText())
+				}
+				for _, s := range late.due(stage.Stragglers()) {
+					a.io.Message("%s; %s", console.Visible(s.String()), s.Remedy())
+				}
 			}
 		}
 	})

@@ -18,7 +18,7 @@ type Progress struct {
 	done sync.WaitGroup
 
 	screen   sync.Mutex // guards the following fields and the last line of the terminal
-	drawn    bool
+	drawn    int        // number of lines
 	paused   bool
 	lineOpen bool // the last line has output, which the progress line must not replace
 }
@@ -31,6 +31,11 @@ const progressEvery = 200 * time.Millisecond
 
 // Progress shows the text that line returns, until the caller calls End.
 func (s *Streams) Progress(line func() string) *Progress {
+	return s.ProgressLines(func() []string { return []string{line()} })
+}
+
+// ProgressLines is Progress with several lines, which must fit on the screen.
+func (s *Streams) ProgressLines(lines func() []string) *Progress {
 	p := &Progress{s: s, stop: make(chan struct{})}
 	if !s.CanReplaceLine() {
 		return p
@@ -42,9 +47,9 @@ func (s *Streams) Progress(line func() string) *Progress {
 		for {
 			select {
 			case <-tick.C:
-				p.draw(Visible(line()))
+				p.draw(lines())
 			case <-p.stop:
-				p.draw("")
+				p.draw(nil)
 				return
 			}
 		}
@@ -53,18 +58,31 @@ func (s *Streams) Progress(line func() string) *Progress {
 }
 
 // draw replaces the progress line.
-func (p *Progress) draw(text string) {
+func (p *Progress) draw(lines []string) {
 	p.screen.Lock()
 	defer p.screen.Unlock()
 	if p.lineOpen || p.paused {
 		return
 	}
-	// EraseLine erases only the last row of a line that has wrapped, so each update would leave a row behind.
-	if p.s.errWidth > 0 {
-		text = truncate(text, p.s.errWidth-1)
+	for i, line := range lines {
+		lines[i] = Visible(line)
+		// EraseLine erases only the last row of a line that has wrapped, so each update would leave a row behind.
+		if p.s.errWidth > 0 {
+			lines[i] = truncate(lines[i], p.s.errWidth-1)
+		}
 	}
-	fmt.Fprint(p.s.Err, EraseLine+text)
-	p.drawn = text != ""
+	text := strings.Join(lines, "\n")
+	fmt.Fprint(p.s.Err, p.eraser()+text)
+	p.drawn = 0
+	if text != "" {
+		p.drawn = len(lines)
+	}
+}
+
+// eraser returns the text that erases the drawn lines, and leaves the cursor at the beginning of the first one.
+func (p *Progress) eraser() string {
+	const lineUp = "\x1b[A"
+	return EraseLine + strings.Repeat(lineUp+EraseLine, max(p.drawn-1, 0))
 }
 
 // hide erases the progress line, so that the caller can print whole lines. The line returns with
@@ -74,9 +92,9 @@ func (p *Progress) hide() (release func()) {
 		return func() {}
 	}
 	p.screen.Lock()
-	if p.drawn {
-		fmt.Fprint(p.s.Err, EraseLine)
-		p.drawn = false
+	if p.drawn > 0 {
+		fmt.Fprint(p.s.Err, p.eraser())
+		p.drawn = 0
 	}
 	return p.screen.Unlock
 }

@@ -257,6 +257,8 @@ type StatusJSON struct {
 	Problems     []ProblemJSON `json:"problems,omitempty" about:"reasons why work fails, has stopped or is about to stop"`
 	Loops        []LoopJSON    `json:"loops,omitempty" about:"loops that run, have failed or are stopped; task show and task wait print the same fields for the ID of a loop"`
 
+	Pipelines []PipelineJSON `json:"pipelines,omitempty" about:"the five newest pipelines that have not ended, and the one with the failure that a problem names"`
+
 	FinishedLoops []LoopJSON `json:"finished_loops,omitempty" about:"other loops whose output, values or files the farm still keeps: at most 100, the largest first"`
 
 	Retention *RetentionJSON `json:"retention,omitempty" about:"how long finished tasks without --keep really stay"`
@@ -403,7 +405,7 @@ type JobJSON struct {
 	Spawned    uint64 `json:"spawned,omitempty" about:"number of these tasks that other tasks submitted"`
 	By         string `json:"by,omitempty" about:"token that opened the job"`
 	Succeeded  uint64 `json:"succeeded" about:"number of successful tasks"`
-	Failed     uint64 `json:"failed" about:"number of failed and cancelled tasks"`
+	Failed     uint64 `json:"failed" about:"number of failed and cancelled tasks, without the skipped ones"`
 	Folds      uint64 `json:"folds,omitempty" about:"number of tasks that fold results"`
 	Folded     uint64 `json:"folded,omitempty" about:"number of successful ones"`
 	FoldFailed uint64 `json:"fold_failed,omitempty" about:"number of failed ones"`
@@ -458,6 +460,13 @@ type JobJSON struct {
 	SecondAttempts    uint64  `json:"second_attempts,omitempty" about:"number of second attempts that its slow inputs have got (--speculate)"`
 	SecondAttemptsWon uint64  `json:"second_attempts_won,omitempty" about:"number of these that have succeeded before the first attempt"`
 	ExtraSeconds      float64 `json:"extra_seconds,omitempty" about:"time for which inputs have had two attempts, all added up"`
+
+	From         []string    `json:"from,omitempty" about:"jobs of which each input gets its own result (--from)"`
+	FromAll      []string    `json:"from_all,omitempty" about:"jobs of which each input gets all results (--from-all)"`
+	After        []string    `json:"after,omitempty" about:"further jobs that must succeed first (--after)"`
+	Skipped      uint64      `json:"skipped,omitempty" about:"number of inputs that have not run, because an earlier job lacks a result"`
+	SkippedTasks uint64      `json:"skipped_tasks,omitempty" about:"number of tasks that have skipped inputs and no failed one"`
+	Stages       []StageJSON `json:"stages,omitempty" about:"all jobs of its pipeline, each after its earlier jobs; only in job show and job retry"`
 }
 
 // FailureJSON is a failed input of a job.
@@ -488,13 +497,15 @@ func maxFailures(j *tasks.Job) *int {
 
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
-	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
+	from, fromAll, after := j.Earlier()
+	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed - j.SkippedTasks, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
 		j.Inputs, j.Done, j.Reused, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, maxFailures(j), j.Stopped,
 		j.Disturbed, j.OutOfOrder, j.CPUSeconds, j.PeakMemory,
 		j.DiscardedFiles, j.MoreDiscarded,
 		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, j.Folder, j.Unseen, nil,
 		j.StoredBytes, j.Running, j.Remaining().Seconds(), jobWait(j), j.LeastRetries, stragglers(j), jobWorkers(j),
-		j.SecondAttempts, j.SecondAttemptsWon, j.ExtraTime.Seconds()}
+		j.SecondAttempts, j.SecondAttemptsWon, j.ExtraTime.Seconds(),
+		from, fromAll, after, j.Skipped, j.SkippedTasks, Pipeline(j.Stages()).Stages}
 }
 
 // IDJSON is the ID of a task.
