@@ -64,6 +64,7 @@ func TestSampleOfScenarios(t *testing.T) {
 		sample(t, "majority"),
 		sample(t, "transfers", "kill-handler-worker", "partition-leader"),
 		sample(t, "loops"),
+		sample(t, "pipelines"),
 	)
 }
 

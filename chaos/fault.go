@@ -109,6 +109,7 @@ var faults = map[string]fault{
 	"kill-http-client":         {"kill an HTTP client and its node during a job, and repeat the request", killHTTPClient},
 	"kill-kernel":              {"kill a Jupyter kernel during %map, and run the notebook again", killKernel},
 	"sick-machines":            {"run a job of commands while half of the machines are sick", withSickMachines},
+	"pipeline":                 {"kill a machine, the leader and the client during a pipeline of commands, and restore a backup from its middle", duringPipeline},
 	"straggling-machines":      {"run a job of commands with --speculate while machines hang, are slow and fail", withStragglers},
 	"loop-stencil":             {"kill the client, the leader and all nodes during the loops of a stencil", duringLoops(stencil, killLeader, killAll)},
 	"loop-gradient":            {"kill the client, a follower and the leader during the loops of conjugate gradient", duringLoops(conjugateGradient, killNode, killLeader)},

@@ -32,6 +32,7 @@ const (
 	promiseWaits       = "a task waits until its condition holds, and no longer"
 	promiseWork        = "long tasks keep their work"
 	promiseFiles       = "created files arrive once and whole"
+	promiseStages      = "nothing stale, partial or invented passes through a pipeline"
 	promiseOutcome     = "the fate of a client does not change its job"
 	promiseSick        = "a bad machine spoils no job"
 	promiseTicks       = "a schedule submits once for each of its times"

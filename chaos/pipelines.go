@@ -1,0 +1,213 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"farm/tasks"
+)
+
+// The three stages of the scenario "pipelines". The first one writes half of a file, waits at the gate of its phase, and ends
+// the file and its output with a word that differs for each attempt. The later stages copy all that they get into their
+// products. So the total shows from which attempts its parts come. The last input fails at its gate until it is repaired.
+
+const cleanScript = `#!/bin/sh
+echo begun >$1.out
+until [ -e 'GATES'.$(($1 / PHASE)) ] || [ -e 'GATES'.all ]; do sleep 0.1; done
+[ $1 != LAST ] || [ -e 'GATES'.repaired ] || exit 1
+read id </proc/sys/kernel/random/uuid || id=$$.$FARM_ATTEMPT
+echo $id >>$1.out
+echo $1 $id
+`
+
+const squareScript = `#!/bin/sh
+read n id
+echo $(($n * $n)) $(cat $n.out) >$n.square
+echo $1 $n $id
+`
+
+const totalScript = `#!/bin/sh
+while read input n id; do echo $input $n $id $(cat $n.square); done
+`
+
+// totalOf returns the output that a plain loop over the later stages makes of the first stage's output.
+func totalOf(cleaned string) string {
+	var total strings.Builder
+	n := 0
+	for line := range strings.Lines(cleaned) {
+		id := strings.TrimSpace(strings.TrimPrefix(line, fmt.Sprint(n, " ")))
+		fmt.Fprintln(&total, n, n, id, n*n, "begun", id)
+		n++
+	}
+	return total.String()
+}
+
+// pipeline is a run of these stages. Its fileJob follows the second stage, and its client waits for the last one.
+type pipeline struct {
+	*fileJob
+	clean, total string // IDs of the other stages
+}
+
+// farmCommand runs the farm command on some farm, and returns its standard output.
+type farmCommand func(ctx context.Context, args ...string) (string, error)
+
+// duringPipeline is the fault that kills a machine, the leader and the client during a pipeline, and takes a backup.
+func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	n := x.lastNumber.Add(1)
+	p := &pipeline{clean: fmt.Sprint("clean-", n), total: fmt.Sprint("total-", n)}
+	id := fmt.Sprint("square-", n)
+	p.fileJob = &fileJob{fileWork: &commandWork, x: x, id: id, dir: filepath.Join(x.dir, id), inputs: 1_000,
+		strikes: []strike{strikeMachine, strikeLeader, {"nothing, for a backup", p.backUp}, strikeClient, strikeLeader, strikeFollower}}
+	if x.scenario.short {
+		p.inputs, p.strikes = 60, p.strikes[:4]
+	}
+	r.Shuffle(len(p.strikes), func(a, b int) { p.strikes[a], p.strikes[b] = p.strikes[b], p.strikes[a] })
+	if err := p.submit(ctx); err != nil {
+		return "", err
+	}
+	defer func() { _ = p.client.terminate(syscall.SIGKILL, stopLimit) }()
+	killed, err := p.strikeAll(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	for _, step := range []func(context.Context) error{p.checkSkipped, p.repair, p.restore} {
+		if err := step(ctx); err != nil {
+			return "", err
+		}
+	}
+	x.checked("job %s: no total before the repair, and afterwards that of a plain loop, also in a restored farm", p.total)
+	return fmt.Sprintf("%d inputs; killed: %s", p.inputs, strings.Join(killed, ", ")), nil
+}
+
+func (p *pipeline) gates() string { return filepath.Join(p.x.cluster.gatesPath(), p.id) }
+
+// submit submits the first two stages, and starts the client of the last one.
+func (p *pipeline) submit(ctx context.Context) error {
+	// The limit keeps slots free for the second stage while the first one waits at a gate.
+	if _, err := p.x.load.clients[0].SetQueue(ctx, fileQueue, tasks.QueueChange{Concurrency: new(fileSlots)}); err != nil {
+		return err
+	}
+	last := fmt.Sprint(p.inputs - 1)
+	clean := strings.NewReplacer("GATES", p.gates(), "PHASE", fmt.Sprint(p.phaseInputs()), "LAST", last).Replace(cleanScript)
+	if err := writeFiles(p.dir, map[string][]byte{"clean": []byte(clean), "square": []byte(squareScript), "total": []byte(totalScript)}); err != nil {
+		return err
+	}
+	if _, err := p.onCluster(ctx, "run", "--detach", "--id", p.clean, "--queue", fileQueue, "--grid", "n=0.."+last, "--", "./clean", "{n}"); err != nil {
+		return err
+	}
+	if _, err := p.onCluster(ctx, "run", "--detach", "--id", p.id, "--from", p.clean, "--", "./square", "{n}"); err != nil {
+		return err
+	}
+	p.args = []string{"run", "--id", p.total, "--from-all", p.id, "--", "./total"}
+	return p.startClient()
+}
+
+func (p *pipeline) onCluster(ctx context.Context, args ...string) (string, error) {
+	c := p.x.cluster
+	return p.command(ctx, p.dir, []string{"FARM_ADDR=" + strings.Join(c.proxyAddrs(), ","), "FARM_TOKEN=" + c.token.Text()}, args)
+}
+
+func (p *pipeline) onRestoredFarm(ctx context.Context, args ...string) (string, error) {
+	return p.command(ctx, p.restoredDir(), nil, args)
+}
+
+func (p *pipeline) restoredDir() string { return p.dir + "-restored" }
+
+func (p *pipeline) command(ctx context.Context, dir string, env, args []string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*healthLimit)
+	defer cancel()
+	cmd := p.x.localCommand(ctx, dir, args...)
+	var stderr bytes.Buffer
+	cmd.Env, cmd.Stderr = append(cmd.Env, env...), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("farm %q: %w: %s", args, err, &stderr)
+	}
+	return string(out), nil
+}
+
+// backUp takes a backup while inputs of the first stage run, and all stages have tasks that wait.
+func (p *pipeline) backUp(_ *fileJob, ctx context.Context, _ *rand.Rand) error {
+	if err := os.Mkdir(p.restoredDir(), 0o700); err != nil {
+		return err
+	}
+	err := p.x.waitUntil(ctx, "the last stage has its task", func() bool {
+		j, err := p.x.load.clients[0].JobHandle(p.total).Get(ctx)
+		return err == nil && j.State == "running"
+	})
+	if err != nil {
+		return err
+	}
+	_, err = p.onCluster(ctx, "backup", filepath.Join(p.restoredDir(), "backup"))
+	return err
+}
+
+// checkSkipped checks the end of the pipeline with its bad input.
+func (p *pipeline) checkSkipped(ctx context.Context) error {
+	if err := p.awaitResults(ctx, uint64(p.inputs-1)); err != nil {
+		return err
+	}
+	if err := p.x.waitUntil(ctx, "the client ends", p.client.hasExited); err != nil {
+		return err
+	}
+	stdout, _ := os.ReadFile(filepath.Join(p.dir, "stdout"))
+	stderr, _ := os.ReadFile(filepath.Join(p.dir, "stderr"))
+	if code, _ := p.client.exitStatus(); code != 1 || len(stdout) > 0 || !bytes.Contains(stderr, []byte(p.clean)) {
+		p.x.violate(promiseStages, "job %s has a bad input, but the last client has ended with code %d, and printed %.200q and %.500q", p.clean, code, stdout, stderr)
+	}
+	j, err := p.x.load.clients[0].JobHandle(p.id).Wait(ctx)
+	if err != nil {
+		return err
+	}
+	if j.Done != uint64(p.inputs-1) || j.Skipped != 1 || j.FailedTasks() != 0 {
+		p.x.violate(promiseStages, "job %s must skip one of %d inputs: %+v", p.id, p.inputs, j)
+	}
+	return nil
+}
+
+// repair ends the fault of the bad input, and retries the stage in the middle.
+func (p *pipeline) repair(ctx context.Context) error {
+	if err := os.WriteFile(p.gates()+".repaired", nil, 0o644); err != nil {
+		return err
+	}
+	if _, err := p.onCluster(ctx, "job", "retry", p.id); err != nil {
+		return err
+	}
+	return p.checkTotal(ctx, "after a retry", p.onCluster)
+}
+
+// restore lets the pipeline in the backup finish on a local farm.
+func (p *pipeline) restore(ctx context.Context) error {
+	for _, args := range [][]string{{"restore", "backup"}, {"restore", "--unpause"}} {
+		if _, err := p.onRestoredFarm(ctx, args...); err != nil {
+			return err
+		}
+	}
+	if err := p.checkTotal(ctx, "in the restored farm", p.onRestoredFarm); err != nil {
+		return err
+	}
+	return os.RemoveAll(p.restoredDir())
+}
+
+// checkTotal waits for the last stage, and compares its output with a plain loop.
+func (p *pipeline) checkTotal(ctx context.Context, when string, farm farmCommand) error {
+	total, err := farm(ctx, "job", "results", p.total)
+	if err != nil {
+		p.x.violate(promiseLive, "%s: %v", when, err)
+		return err
+	}
+	cleaned, err := farm(ctx, "job", "results", p.clean)
+	if err != nil {
+		return err
+	}
+	if want := totalOf(cleaned); total != want || strings.Count(total, "\n") != p.inputs {
+		p.x.violate(promiseStages, "%s, job %s with %d inputs prints\n%.2000s\ninstead of\n%.2000s", when, p.total, p.inputs, total, want)
+	}
+	return nil
+}
