@@ -347,6 +347,8 @@ type OpenJob struct {
 	// Guarded gives the job a FoldGuard. Variables are those that the code of its fold declares. Both need the level GuardedFolds.
 	Guarded   bool
 	Variables []string
+	// Earlier makes the job a stage of a pipeline. It needs the level StagedJobs.
+	Earlier []EarlierJob
 }
 
 // SealJob ends the submission of a job. Total is the number of tasks that the client submitted.
@@ -561,6 +563,7 @@ func (c *DrainWorker) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *OpenJob) AppendTo(b []byte) []byte {
+	b = c.appendExtension(b)
 	if c.Guarded {
 		b = appendStrings(append(b, cmdGuarded), c.Variables)
 	}

@@ -28,7 +28,8 @@ const (
 	extTimers       = 29 // Submit.Timers
 	extDefaultSpace = 30 // Complete.DefaultSpace
 	extNaming       = 36 // Submit.Naming
-	extNewest       = extNaming
+	extEarlier      = 37 // OpenJob.Earlier
+	extNewest       = extEarlier
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -40,6 +41,8 @@ func setExtension(c Command, tag uint64, value *wire.Reader) bool {
 	case *Complete:
 		return c.setExtension(tag, value)
 	case *OpenStep:
+		return c.setExtension(tag, value)
+	case *OpenJob:
 		return c.setExtension(tag, value)
 	case *FireSchedule:
 		return c.setExtension(tag, value)
@@ -214,6 +217,22 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 		return false
 	}
 	return true
+}
+
+func (c *OpenJob) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if len(c.Earlier) > 0 {
+		w.put(extEarlier, appendEarlierJobs(nil, c.Earlier))
+	}
+	return w.out
+}
+
+func (c *OpenJob) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extEarlier {
+		return false
+	}
+	c.Earlier = readEarlierJobs(value)
+	return len(c.Earlier) > 0
 }
 
 func (c *OpenStep) appendExtension(b []byte) []byte {

@@ -43,6 +43,7 @@
 //	uniqueKeys      the owners of unique keys
 //	checkpoints     the progress that attempts have saved for later ones
 //	jobs            the jobs by their ID
+//	Pipelines       the links between the jobs of pipelines
 //	unfinished      the tasks that a retry of their job must handle
 //	unfolded        the finished tasks whose results wait for an ordered fold
 //	removals        the removed jobs of which tasks may remain
@@ -94,6 +95,7 @@
 //	state, apply, command    the state, the way of a command to its rule, and the encoding of commands
 //	level, rules, lasting    feature levels, and the two tables below
 //	task, transaction, job   the work, from its submission to its end
+//	pipeline                 jobs that take their inputs from jobs
 //	steps, journal           steps, loops and stretches, and the output that loops keep
 //	worker, queue, schedule  the workers, the limits of queues, and tasks that recur
 //	namespace, deployment    the contexts, and the programs that they run

@@ -80,6 +80,8 @@ type Job struct {
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
+	Stage *JobStage // nil unless the job has earlier jobs
+
 	released      bool // the job no longer holds Attached
 	dirty, stored bool
 }
@@ -99,7 +101,7 @@ func (s *State) loadJob(b []byte) error {
 }
 
 // decodeJob reads the record of a job. Each optional field is a prefix, and their order is fixed.
-// Do not add another prefix: give new fields tags, as stepRecord.appendTagged does.
+// Do not add another prefix: new fields get tags, and follow at the end.
 func decodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
 	by, usage, _, v := readRecordHead(r)
@@ -194,7 +196,28 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == cancelledVersion {
 		j.Ordered, j.AtCancel, j.Resuming = r.Bool(), InputEnd(r.Byte()), r.Bool()
 	}
+	if err := j.readTagged(r); err != nil {
+		return nil, err
+	}
 	return j, r.Done()
+}
+
+// tagStage is the tag of Job.Stage.
+const tagStage = 1
+
+// readTagged reads the fields at the end of the record.
+func (j *Job) readTagged(r *wire.Reader) error {
+	for len(r.Rest()) > 0 && r.Err() == nil {
+		tag, value := r.Uint(), wire.NewReader(r.Bytes())
+		if tag != tagStage {
+			return &VersionError{What: "field of a job", Got: byte(min(tag, 255)), Want: tagStage}
+		}
+		j.Stage = readStage(value)
+		if err := value.Done(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // countedVersion is the record format of a job that counts its inputs.
@@ -309,6 +332,9 @@ func (j *Job) append(b []byte) []byte {
 	if format == cancelledVersion {
 		b = wire.AppendBool(append(wire.AppendBool(b, j.Ordered), byte(j.AtCancel)), j.Resuming)
 	}
+	if j.Stage != nil {
+		b = wire.AppendBytes(wire.AppendUint(b, tagStage), j.Stage.append(nil))
+	}
 	return b
 }
 
@@ -326,12 +352,13 @@ func (s *State) openJob(c *OpenJob) Result {
 	case len(s.jobs.open) >= MaxJobs:
 		return crowded("%d jobs are open, which is the limit", len(s.jobs.open))
 	}
-	if r := s.jobWorkAllowed(c); r.Code != OK {
+	if r := firstRefusal(s.jobWorkAllowed(c), s.Pipelines.openAllowed(c, s.Level)); r.Code != OK {
 		return r
 	}
 	s.blobs.hold(c.Attached)
 	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
+	s.Pipelines.link(j, c.Earlier)
 	s.addOpenJob(j)
 	s.jobs.touch(j)
 	s.awaitBegin(j)
@@ -354,6 +381,9 @@ func (s *State) sealJob(c *SealJob) Result {
 		}
 	case j.Total-j.Spawned != c.Total:
 		return refuse(Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
+	}
+	if r := s.Pipelines.sealAllowed(j); r.Code != OK {
+		return r
 	}
 	j.Sealed = true
 	s.jobs.touch(j)
@@ -503,6 +533,11 @@ func (s *State) endJob(j *Job) {
 	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.releaseJob(j, s.Clock)
+		s.Pipelines.release(j)
+	}
+	s.Pipelines.recordCause(j)
+	if j.wantsDigest() { // the first task of a retry continues it
+		j.Stage.digest.state = digestUnwanted
 	}
 	j.endHold()
 	j.Finished = max(s.Clock, 1)
@@ -515,4 +550,7 @@ func (s *State) endJob(j *Job) {
 	s.rec.Put("h/"+j.ID, rec)
 	s.retention.retainJob(j, uint64(len(rec)), s.moment())
 	s.emit(Effect{Kind: JobEnded, Job: j})
+	if s.Pipelines.isHeld(j.ID) {
+		s.dependencies.announce(j, s.Order, &s.pending.ended)
+	}
 }

@@ -185,7 +185,7 @@ func (j *Job) dropsResults(level uint64) bool {
 	return level >= portions && j.Cancelled && j.Waiting > 0
 }
 
-// foldMore continues the jobs for which foldNext, stopFolding or sweep has left work.
+// foldMore continues the jobs for which foldNext, stopFolding, sweep or continueDigest has left work.
 func (s *State) foldMore() {
 	if len(s.folding) == 0 {
 		return
@@ -197,6 +197,14 @@ func (s *State) foldMore() {
 			if j.dropsResults(s.Level) {
 				s.stopFolding(j)
 			}
+			if j.wantsDigest() {
+				s.Pipelines.continueDigest(j)
+				if j.wantsDigest() {
+					s.folding[j.ID] = true
+				} else {
+					s.dependencies.announce(j, s.Order, &s.pending.ended)
+				}
+			}
 			s.stopping = append(s.stopping, j)
 			s.endJob(j) // calls foldNext
 		}
@@ -206,7 +214,7 @@ func (s *State) foldMore() {
 // loadFolding finds the jobs that foldMore had to continue when the state was written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if j.cancelsInPortions(s.Level) {
+		if j.cancelsInPortions(s.Level) || j.wantsDigest() {
 			s.folding[j.ID] = true
 		}
 		if !j.foldsInTurn() || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
@@ -256,7 +264,7 @@ func (s *State) stopFolding(j *Job) {
 		j.FoldAt = lastPosition - 1 // a retry folds results as they come
 	}
 	delete(s.folding, j.ID)
-	if j.dropsResults(s.Level) {
+	if j.dropsResults(s.Level) || j.wantsDigest() {
 		s.folding[j.ID] = true
 	}
 }

@@ -123,7 +123,7 @@ func (j *Job) inputsAllowed(c *Submit) Result {
 	p := c.mapSpan()
 	switch {
 	case j == nil || p.Count == 0:
-	case j.Stop.Reached && p.First > j.Stop.At:
+	case j.Stop.Reached && p.First > j.Stop.At && j.Stage == nil: // a stage cancels them, so that a retry has them
 		return Result{Code: Conflict, JobStopped: true, Detail: "job " + j.ID + " has reached its limit of failed inputs, and takes no further ones"}
 	case j.Begin == BeginFailed:
 		return Result{Code: Conflict, JobStopped: true, Detail: "job " + j.ID + " takes no inputs, because its fold could not begin"}

@@ -116,7 +116,7 @@ func (s *State) removeJob(c *RemoveJob) Result {
 		return noRoom("%d jobs are being removed, which is the limit", len(s.removals))
 	}
 	x := &removal{job: j.ID, by: j.By, created: j.Created, began: s.Clock, entry: s.retention.finished.firstSince(j.Created)}
-	if r := s.removalAllowed(x); r.Code != OK {
+	if r := firstRefusal(s.Pipelines.removalAllowed(j), s.removalAllowed(x)); r.Code != OK {
 		return r
 	}
 	s.retention.removeEntry(listedJob, j.ID, j.Finished)

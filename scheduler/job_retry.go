@@ -261,12 +261,15 @@ func (s *State) replace(c *Replace) Result {
 	for i := range c.Items {
 		s.createReplacement(j, t, c, i, requires)
 	}
-	if c.Last {
+	switch {
+	case t.WasSkipped() && len(c.Items) == 0:
+		r = s.resumeTask(c, j, t) // it stays a batch
+	case c.Last:
 		s.uncountReplaced(j, t)
 	}
 	j.Sealed = sealed
 	s.endRetryStep(j)
-	return Result{Code: OK}
+	return r
 }
 
 // roundAllowed checks whether a retry of a job can begin or continue with task t.
@@ -418,6 +421,7 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 		if !t.State.Final() && n.hasDateDeadline() && s.pending.redating.contains(t) {
 			n.Options.Deadline = max(n.Options.Deadline+s.pending.redating.by, 1)
 		}
+		n.Options.remarks = t.Options.remarks.onlyStage()
 		n.recordEndStates(s.tasks)
 		n.renewDeadline(s.moment())
 	}
@@ -435,6 +439,7 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	s.retention.markReplaced(t, s.Level)
 	if !onlyUnfolded {
 		j.uncountCancelled(t)
+		j.addSkipped(t, -1)
 	}
 	s.unfinished.remove(j.ID, t.Order)
 	switch {

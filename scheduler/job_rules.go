@@ -19,7 +19,11 @@ var openJobRules = rules[*OpenJob]{
 func (c *OpenJob) row() row { return openJobRules.of(c) }
 
 func (s *State) coversOpenJob(t *Token, c *OpenJob) Result {
-	return firstRefusal(t.coversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
+	r := firstRefusal(t.coversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
+	for _, e := range c.Earlier[:min(len(c.Earlier), MaxEarlierJobs)] { // openJob refuses more
+		r = firstRefusal(r, t.CoversJob(s.Job(e.ID)))
+	}
+	return r
 }
 
 func (*State) workOfOpenJob(c *OpenJob) startedWork { return startedWork{options: c.options()} }

@@ -98,14 +98,6 @@ func lastFailure(rec Records, job string) (position uint64) {
 	return position
 }
 
-// countFailedTask counts all inputs of a task that has ended without any result.
-func (s *State) countFailedTask(j *Job, t *TaskRecord) {
-	p := t.InputSpan()
-	for position := p.First; position < p.End() && j.countsFailureAt(position); position++ {
-		s.countFailure(j, position)
-	}
-}
-
 // countFailedInputs counts the failed inputs of a task whose other inputs have results. See Complete.FailedInputs.
 func (s *State) countFailedInputs(t *TaskRecord, indexes []uint32) {
 	j, p := s.jobs.open[t.Job], t.InputSpan()
@@ -200,8 +192,12 @@ func (s *State) countForStop(j *Job, t *TaskRecord) {
 	if j.Stop.retried > 0 && t.retriedInput().Count > 0 {
 		j.Stop.retried--
 	}
-	if t.State != Succeeded && t.inputsDone == 0 {
-		s.countFailedTask(j, t)
+	if t.State == Succeeded || t.inputsDone > 0 {
+		return
+	}
+	p := t.InputSpan() // none of these inputs has a result
+	for position := p.First; position < p.End() && j.countsFailureAt(position); position++ {
+		s.countFailure(j, position)
 	}
 }
 
@@ -269,6 +265,9 @@ func (l *jobTable) awaitsSweep(t *TaskRecord) bool {
 // endStopped cancels a job that has reached its limit, if nothing is left to do for the inputs up to there.
 func (s *State) endStopped(j *Job) {
 	if !j.Stop.Reached || j.Cancelled || j.Succeeded+j.Failed < j.Total || j.foldTasks() > 0 || j.Begin == BeginLive || !j.hasReceivedUpTo(j.Stop.At) {
+		return
+	}
+	if j.Stage != nil && !j.Sealed { // a retry of the pipeline needs all its inputs
 		return
 	}
 	if _, b := j.nextFinished(s.rec, s.Level); b == nil {

@@ -101,7 +101,9 @@ func (l *jobTable) tallyReport(t *TaskRecord, c *Complete, level uint64) {
 	case Success:
 		done = max(done, 1)
 	case Failure, Permanent, Unfit:
-		x.Failures++
+		if !j.onlySkips(t, c) {
+			x.Failures++
+		}
 		if !t.endsWith(c.Status) {
 			return // its results are dropped
 		}

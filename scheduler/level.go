@@ -478,6 +478,8 @@ const (
 	DefaultFiles = 12
 	// NamespaceReceipts is the level from which AdoptWork can let named work leave receipts. See ledger.go.
 	NamespaceReceipts = 12
+	// StagedJobs is the level from which a job can take its inputs from earlier ones. See pipeline.go.
+	StagedJobs = 12
 )
 
 // RaiseLevel raises the feature level.

@@ -70,6 +70,9 @@ func (o *TaskOptions) footprint() int {
 	if f := o.remarks.get().ledger; f != nil {
 		n += partMemory + textMemory(f.author, f.Variable, f.SetID)
 	}
+	if f := o.remarks.get().stage; f != nil {
+		n += partMemory + len(f.batches)*elementMemory
+	}
 	if o.place != nil {
 		n += elementMemory
 	}

@@ -29,6 +29,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return s.latecomers.describeLatecomer(t, &s.steps)
 	case t.awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.tie().request
+	case t.awaiting && s.Pipelines.stageOf(t) != nil:
+		return s.Pipelines.describeWait(t)
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
 	case t.inBackoff(s.due()):

@@ -42,6 +42,7 @@ type retentionStore struct {
 type liveWork struct {
 	tasks       taskTable
 	jobs        *jobTable
+	pipelines   *Pipelines
 	unfolded    map[string]bool
 	folds       map[string]int // see liveList.folds
 	descendants map[string]int // see liveList.descendants
@@ -225,6 +226,9 @@ func (r *retentionStore) expireJob(id string, at moment) bool {
 
 // deleteJob removes the record of a finished job that cannot be opened again.
 func (r *retentionStore) deleteJob(id string, at moment) {
+	if at.level >= StagedJobs {
+		r.live.pipelines.unlink(r.job(id))
+	}
 	r.rec.Delete("h/" + id)
 	if at.level >= RetentionByOutcome {
 		r.rec.Delete(jobKeepPrefix + id)
@@ -244,6 +248,9 @@ const RetentionAfterJob = 3 * 24 * 3600 * second
 func (r *retentionStore) keptForJob(task string, at moment) int64 {
 	if at.level < WholeJobs {
 		return 0
+	}
+	if r.live.pipelines.holdsTask(task) {
+		return at.now + heldExtension
 	}
 	t := mustTask(r.rec.Get("t/" + task))
 	if t.Job == "" || t.timing().Keep != 0 {
@@ -309,10 +316,10 @@ func (r *retentionStore) expireSoonest(at moment) bool {
 }
 
 // needed reports whether a finished task must be kept after its retention period: for the fold
-// of its job, or for a live task that depends on it.
+// of its job, for a later job, or for a live task that depends on it.
 func (r *retentionStore) needed(task string, at moment) bool {
 	awaitsFold := r.live.unfolded[task] || r.live.hasFoldOf(task, at.level)
-	return awaitsFold || (at.level >= KeptDependencies && r.live.dependents[task] > 0)
+	return awaitsFold || r.live.pipelines.holdsTask(task) || (at.level >= KeptDependencies && r.live.dependents[task] > 0)
 }
 
 // expireTask removes a finished task that no user has asked to remove.

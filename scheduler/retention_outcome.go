@@ -234,6 +234,11 @@ func (r *retentionStore) unshelve(e shelved, at moment) bool {
 	if r.keepIfLasting(e, at) {
 		return true
 	}
+	if e.kind == listedJob && r.live.pipelines.isHeld(e.id) {
+		r.shelves.remove(e)
+		r.shelves.add(shelved{e.listed, max(e.until, at.now) + heldExtension, e.shelf})
+		return true
+	}
 	if until := r.keepsSetup(&e.listed, at); until != 0 {
 		r.shelves.remove(e)
 		r.shelves.add(shelved{e.listed, until, setupShelf})

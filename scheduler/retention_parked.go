@@ -24,7 +24,7 @@ func parkedKey(queue string) string { return "P/" + queue }
 // parked reports whether a finished task is parked.
 func (t *TaskRecord) parked() bool {
 	hasFailed := t.State == Failed && t.Kind == Run
-	return hasFailed && t.handling == Unhandled && !t.Answered()
+	return hasFailed && t.handling == Unhandled && !t.Answered() && !t.OnlySkipped()
 }
 
 // add adds by, which is 1 or -1, to the number of parked tasks if the finished task t is parked.

@@ -115,6 +115,7 @@ type State struct {
 
 	// Jobs.
 	jobs       jobTable
+	Pipelines  Pipelines
 	unfinished unfinishedTasks
 	removals   removalList
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
@@ -223,6 +224,7 @@ func Load(rec Records) (*State, error) {
 	each(stepTotalsKey, s.steps.loadTotals)
 	each(journalExpiryPrefix, s.steps.journals.loadExpiry)
 	each("j/", s.loadJob)
+	each(linkPrefix, s.Pipelines.load)
 	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
@@ -319,7 +321,8 @@ func emptyState(rec Records) *State {
 	s.checkpoints.files = &s.blobs.files
 	s.steps.journals = journalStore{rec: rec, files: &s.blobs.files}
 	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
-	live := liveWork{tasks: s.tasks, jobs: &s.jobs, unfolded: s.unfolded, folds: s.live.folds,
+	s.Pipelines = Pipelines{rec: rec, tasks: s.tasks, jobs: &s.jobs, holds: map[string]int{}}
+	live := liveWork{tasks: s.tasks, jobs: &s.jobs, pipelines: &s.Pipelines, unfolded: s.unfolded, folds: s.live.folds,
 		descendants: s.live.descendants, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps, s.retention.deployments = &s.steps, &s.deployments

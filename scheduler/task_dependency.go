@@ -201,7 +201,10 @@ func (d *dependencies) stop(t *TaskRecord) {
 			continue
 		}
 		list := d.waiting[id]
-		if i := slices.Index(list, t); i >= 0 {
+		switch i := slices.Index(list, t); {
+		case i == 0: // a cancelled job ends its tasks in this order, and they can be a million
+			takeFirst(&list)
+		case i > 0:
 			list = slices.Delete(list, i, i+1)
 		}
 		d.waiting[id] = list
@@ -219,15 +222,19 @@ func (d *dependencies) end(t *TaskRecord) {
 }
 
 // take removes and returns the tasks that have waited for the end in a pending event. Later ones wait for a retry of that task.
-func (d *dependencies) take(end pendingEvent) []*TaskRecord {
+// more reports whether some are left for another call.
+func (d *dependencies) take(end pendingEvent) (taken []*TaskRecord, more bool) {
+	if strings.HasPrefix(end.name, jobEndPrefix) {
+		return d.takeSome(end)
+	}
 	list := d.waiting[end.name]
 	later := slices.IndexFunc(list, func(t *TaskRecord) bool { return t.Order > end.upTo })
 	if later < 0 {
 		delete(d.waiting, end.name)
-		return list
+		return list, false
 	}
 	d.waiting[end.name] = slices.Clone(list[later:])
-	return list[:later]
+	return list[:later], false
 }
 
 // seeFailedDependency returns the clause of a refusal that leads to the task whose retry must come
@@ -269,7 +276,7 @@ func (s *State) mustWait(t *TaskRecord) bool {
 	case conditionOpen:
 		s.startWaiting(t)
 	default:
-		s.failDependent(t)
+		s.fail(t, source.Dependency, o.failureReason())
 	}
 	return true
 }
@@ -305,10 +312,6 @@ func (d *namespaceStore) countAwaiting(t *TaskRecord, by int) {
 	}
 }
 
-func (s *State) failDependent(t *TaskRecord) {
-	s.fail(t, source.Dependency, t.Options.failureReason())
-}
-
 // updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the
 // portion, it leaves that to a later entry.
 func (s *State) updateDependents(end pendingEvent) {
@@ -316,7 +319,11 @@ func (s *State) updateDependents(end pendingEvent) {
 		s.pending.ended.push(end)
 		return
 	}
-	for _, t := range s.dependencies.take(end) {
+	list, more := s.dependencies.take(end)
+	if more {
+		s.pending.ended.push(end)
+	}
+	for _, t := range list {
 		s.entry.spend(informing, t)
 		if t.Source() == source.Reply && !s.tasks.hasOutcomeFor(t) {
 			s.dependencies.waitAgain(t)
@@ -331,10 +338,12 @@ func (s *State) updateDependents(end pendingEvent) {
 		case conditionHolds:
 			s.stopWaiting(t)
 			s.renew(t) // it is queued behind all others
-			s.enqueueWhenDue(t)
+			if !s.awaitsEarlier(t) {
+				s.enqueueWhenDue(t)
+			}
 		case conditionFailed:
 			if !s.endIfDoomed(t) {
-				s.failDependent(t)
+				s.fail(t, source.Dependency, o.failureReason())
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func (t *TaskRecord) verdict() source.Failure {
 }
 
 // Verdict returns the reason why Step failed a task without a report of a worker. kind is
-// "expired", "dependency" or "interrupted", and detail is for people. For other tasks, kind is empty.
+// "expired", "dependency", "skipped" or "interrupted", and detail is for people. For other tasks, kind is empty.
 func (t *TaskRecord) Verdict() (kind, detail string) {
 	verdict := t.verdict()
 	if verdict == source.Other {

@@ -38,6 +38,7 @@ import "fmt"
 //
 //	it waits for             place                               the wait ends in
 //	other tasks              State.dependencies                  updateDependents
+//	earlier jobs             State.dependencies                  awaitsEarlier
 //	its step                 stepRecord.held                     admit
 //	its start time, backoff  State.delayed                       startDelayed
 //	withheld messages        State.latecomers                    releaseLatecomer
@@ -202,6 +203,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	switch {
 	case s.isOverdue(t):
 		s.failAtDeadline(t)
+	case s.awaitsEarlier(t):
 	case !s.mustWait(t):
 		s.enqueueWhenDue(t)
 	}
@@ -343,6 +345,12 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	}
 	s.blobs.chunks.pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
+	if j := s.Pipelines.stageOf(t); j != nil {
+		s.dependencies.await(t, "")
+		if st == Failed {
+			t.countSkipped(j)
+		}
+	}
 	t.recallCauses() // the clients that wait for the task read it without the lock
 	s.markReplied(t)
 	s.retention.ties().markEnded(t)
@@ -354,7 +362,8 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 		s.Succeeded++
 		s.ledgers.followSuccess(t)
 	case Failed:
-		if s.Level < OutdatedUncounted || !t.Outdated() {
+		isOutdated := s.Level >= OutdatedUncounted && t.Outdated()
+		if !isOutdated && !t.OnlySkipped() {
 			s.Failed++
 		}
 	default:

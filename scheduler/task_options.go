@@ -86,9 +86,11 @@ const (
 	optPlace       = 220
 	optNamesake    = 221
 	optReuseTerms  = 225
+	optReusedRun   = 226
 	optRace        = 240
 	optLedger      = 250
-	optNewest      = optLedger
+	optStage       = 251
+	optNewest      = optStage
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -199,11 +201,17 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
 		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))
 	}
+	if f := o.Fingerprint; f != nil && f.RanAt != 0 {
+		w.put(optReusedRun, wire.AppendInt(w.scratch[:0], f.RanAt))
+	}
 	if o.race != nil {
 		w.put(optRace, o.race.append(nil))
 	}
 	if facts := o.remarks.get().ledger; facts != nil {
 		w.put(optLedger, facts.append(w.scratch[:0]))
+	}
+	if facts := o.remarks.get().stage; facts != nil {
+		w.put(optStage, facts.append(w.scratch[:0]))
 	}
 }
 
@@ -239,6 +247,11 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 			return wire.ErrCorrupt
 		}
 		o.Fingerprint.Terms = readReuseTerms(r)
+	case optReusedRun:
+		if o.Fingerprint == nil {
+			return wire.ErrCorrupt
+		}
+		o.Fingerprint.RanAt = r.Int()
 	default:
 		if !o.runState.set(tag, r) && !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}

@@ -96,7 +96,7 @@ func (t *TaskRecord) listingKeys() (keys []string) {
 	if k := t.link(); k != nil && k.createdFiles {
 		keys = append(keys, t.createdFilesKey())
 	}
-	if t.State == Failed && t.Options.fingerprint().hasInput() {
+	if t.State == Failed && t.Options.fingerprint().hasInput() && !t.OnlySkipped() {
 		keys = append(keys, t.failedInputKey())
 	}
 	if t.hasFailedInStep() {

@@ -238,6 +238,7 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 		s.unfinished.remove(j.ID, t.Order)
 	}
 	j.uncountCancelled(t)
+	j.addSkipped(t, -1)
 	j.recordRetried(t, s.Level)
 	if !j.Stop.Reached {
 		j.uncountFailedTask(t, s.rec)

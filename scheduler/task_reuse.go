@@ -34,8 +34,10 @@ type WorkFingerprint struct {
 	KeepsFiles, ForFold bool
 	// Reuse asks for the result of an earlier task.
 	Reuse bool
-	// From is the task that has computed the result, if that is another one.
-	From string
+	// From is the task that has computed the result, if that is another one. RanAt is the time of its end, unless the
+	// result was first reused below the level StagedJobs.
+	From  string
+	RanAt int64
 	// Discarded counts the files that the result lacks, for the jobs that reuse it.
 	Discarded DiscardedFiles
 	// Terms need the level NamedFiles, unless they are zero.
@@ -119,7 +121,7 @@ func (c *Submit) fingerprintAllowed(level uint64) Result {
 	case level < ReusedResults:
 		return refuse(Invalid, "results can be reused only from feature level %d on", ReusedResults)
 	case level < NamedFiles && f.Terms != (ReuseTerms{}), len(f.Terms.Job) > MaxIDBytes,
-		f.From != "", f.Discarded != (DiscardedFiles{}), !c.CanReuse():
+		f.From != "", f.RanAt != 0, f.Discarded != (DiscardedFiles{}), !c.CanReuse():
 		return refuse(Invalid, "this task cannot have a fingerprint")
 	}
 	return Result{Code: OK}
@@ -186,9 +188,10 @@ func (s *State) reusableFor(c *Submit) *TaskRecord {
 	return nil
 }
 
-// WouldReuse returns the finished task whose result a submission with the given token would get now, or nil.
+// WouldReuse returns the finished task whose result a submission with the given token would get now, or nil. For a
+// stage that is not known yet.
 func (s *State) WouldReuse(c *Submit, by string) *TaskRecord {
-	if c.Options.fingerprint() == nil {
+	if c.Options.fingerprint() == nil || s.Pipelines.IsOpenStage(c.Job) {
 		return nil
 	}
 	return s.reusableFor(s.withProgram(c, nil).withWholeFingerprint(s.jobs.open[c.Job], by, s.Level))
@@ -273,10 +276,7 @@ func (l *jobTable) applyFingerprint(t *TaskRecord, level uint64) {
 
 // submitReusing creates a task with the result of an earlier one. The farm need not have its input files.
 func (s *State) submitReusing(c *Submit, earlier, replaced *TaskRecord, by string) Result {
-	x, o, f := *c, *c.Options, *earlier.Options.Fingerprint
-	if f.From == "" {
-		f.From = earlier.ID
-	}
+	x, o := *c, *c.Options
 	x.Options, o.Attached = &o, c.Options.Attached.withoutInput()
 	if r := s.submitAllowed(&x, nil, nil); r.Code != OK {
 		return r
@@ -287,12 +287,24 @@ func (s *State) submitReusing(c *Submit, earlier, replaced *TaskRecord, by strin
 	s.blobs.keepOutputFiles(t, earlier.OutputFiles(), byDefault, s.Clock)
 	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
 	s.blobs.dropRepeatedInput(t, c)
-	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1
-	j := s.jobs.open[t.Job]
-	j.Reuse = JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
-	s.jobs.countDiscarded(t, f.Discarded, s.Level)
+	s.jobs.passResult(earlier, t, s.Level)
 	s.finish(t, Succeeded, bytes.Clone(earlier.Outcome))
 	return Result{Code: OK, Order: t.Order}
+}
+
+// passResult prepares a live task to succeed with the outcome of an earlier one.
+func (l *jobTable) passResult(earlier, t *TaskRecord, level uint64) {
+	f := *earlier.Options.Fingerprint
+	if f.From == "" {
+		f.From = earlier.ID
+		if level >= StagedJobs {
+			f.RanAt = earlier.Finished
+		}
+	}
+	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1
+	j := l.open[t.Job]
+	j.Reuse = JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
+	l.countDiscarded(t, f.Discarded, level)
 }
 
 // withoutInput returns the attachments without the files of the input. a and the result can be nil.

@@ -43,6 +43,7 @@ type remarks struct {
 	timers     *string      // see TimerRemark
 	duplicates []string     // pairs of IDs, see DuplicateSubtasks
 	ledger     *ledgerFacts // see ledger.go
+	stage      *stageFacts  // see pipeline_wait.go
 }
 
 // get returns a copy of the remarks, which can be nil.
@@ -69,6 +70,20 @@ func (o *runState) setLedgerFacts(f *ledgerFacts) {
 	c := o.remarks.get()
 	c.ledger = f
 	o.remarks = &c
+}
+
+func (o *runState) setStageFacts(f stageFacts) {
+	c := o.remarks.get()
+	c.stage = &f
+	o.remarks = &c
+}
+
+// onlyStage returns the remarks for a task that takes over inputs, which are nil unless it belongs to a stage.
+func (r *remarks) onlyStage() *remarks {
+	if r.get().stage == nil {
+		return nil
+	}
+	return &remarks{stage: r.stage}
 }
 
 // writeOfMessage writes the options that describe a message or a timer.
@@ -162,6 +177,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.sequels = readSequels(r)
 	case optLedger:
 		o.setLedgerFacts(readLedgerFacts(r))
+	case optStage:
+		o.setStageFacts(readStageFacts(r))
 	case optNamesake:
 		o.namesake = true
 	case optTie:

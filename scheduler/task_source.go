@@ -75,7 +75,7 @@ func readTaskFacts(r *wire.Reader) (f taskFacts, err error) {
 	if f.failure.kind == source.Refused {
 		f.failure.code = Code(r.Byte())
 	}
-	if !f.source.Known() || waited > mayHaveWaited || f.failure.kind > source.Refused {
+	if !f.source.Known() || waited > mayHaveWaited || f.failure.kind > source.Skipped {
 		return f, wire.ErrCorrupt
 	}
 	return f, nil
@@ -158,6 +158,7 @@ var failureWords = [...]string{
 	source.Expired:     "expired",
 	source.Dependency:  "dependency",
 	source.Interrupted: "interrupted",
+	source.Skipped:     "skipped",
 }
 
 // kindMark separates the kind from the detail in a cause.
@@ -173,7 +174,7 @@ func decodeFailure(cause string) failure {
 	if code := slices.Index(codeNames[:], word); code > 0 {
 		return failure{source.Refused, Code(code)}
 	}
-	if kind := slices.Index(failureWords[:], word); kind > 0 && hasDetail {
+	if kind := slices.Index(failureWords[:source.Refused], word); kind > 0 && hasDetail { // only Step gives the later kinds
 		return failure{kind: source.Failure(kind)}
 	}
 	return failure{}

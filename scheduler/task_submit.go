@@ -30,7 +30,8 @@ func (s *State) submit(c *Submit, by string) Result {
 		return refuse(NotFound, "the task must follow another one, which does not exist")
 	}
 	if c.Job != "" {
-		if r := s.Job(c.Job).inputsAllowed(c); r.Code != OK {
+		j := s.Job(c.Job)
+		if r := firstRefusal(j.inputsAllowed(c), s.Pipelines.inputsAllowed(j, c)); r.Code != OK {
 			return r
 		}
 	}
@@ -41,9 +42,10 @@ func (s *State) submit(c *Submit, by string) Result {
 		return r
 	}
 	c = s.withProgram(c, nil)
+	isOfStage := s.Pipelines.IsOpenStage(c.Job) // its fingerprint counts when it has its products
 	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
 		c = c.withWholeFingerprint(s.jobs.open[c.Job], by, s.Level)
-		if earlier := s.reusableFor(c); earlier != nil {
+		if earlier := s.reusableFor(c); earlier != nil && !isOfStage {
 			return s.submitReusing(c, earlier, replaced, by)
 		}
 	}
@@ -65,7 +67,9 @@ func (s *State) submit(c *Submit, by string) Result {
 	}
 	s.retention.freeID(replaced, s.moment())
 	t := s.createTask(c, nil, by)
-	s.jobs.applyFingerprint(t, s.Level)
+	if !isOfStage {
+		s.jobs.applyFingerprint(t, s.Level)
+	}
 	return Result{Code: OK, Order: t.Order}
 }
 

@@ -215,6 +215,14 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 		x := s.InputOf(t, id)
 		return x != nil && !token.admits(x)
 	}
+	for i := range s.Pipelines.EarlierOf(t) {
+		for x := range s.Pipelines.Products(t, i, 0) {
+			if !token.admits(x.Task) {
+				return false
+			}
+			break // the tasks of a map have the same queue and handler
+		}
+	}
 	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.timing().After, foreign)
 }
 

@@ -70,6 +70,7 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		difference{"handler", old.Handler != asked.Handler},
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
+		difference{"earlier jobs", !slices.Equal(earlierJobs(&old), earlierJobs(&asked))},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
 		difference{"arguments", len(old.FoldArgs) > 0 && len(asked.FoldArgs) > 0 && !maps.Equal(old.FoldArgs, asked.FoldArgs)}, // a stored job can lack them
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},

@@ -259,7 +259,9 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over 
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
 		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
-		if asItIs || s.OnlyUnfolded(t) {
+		// A skipped batch stays one, unless a fold has passed it: that knows only the positions of replacements.
+		staysBatch := t.WasSkipped() && j.Fold == "" && !resizes(q, t)
+		if asItIs || staysBatch || s.OnlyUnfolded(t) {
 			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
 			continue
 		}

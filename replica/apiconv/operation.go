@@ -224,7 +224,7 @@ func ShowJob(id string) View {
 }
 
 func openJob(q *api.OpenJob) *Operation {
-	c := &scheduler.OpenJob{ID: q.Id, Fold: q.Spec.GetFoldNamespace()}
+	c := &scheduler.OpenJob{ID: q.Id, Fold: q.Spec.GetFoldNamespace(), Earlier: earlierJobs(q.Spec)}
 	command := func(s *scheduler.State, _ int64) (scheduler.Command, error) {
 		if q.Spec == nil {
 			return nil, errors.New("the job has no work")

@@ -237,9 +237,9 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	if o.Unique != nil {
 		v.Unique = o.Unique.Key
 	}
-	v.Deadline, v.Keep, v.Awaits = o.Deadline, o.Keep, t.Awaits()
-	if len(o.After) > 0 {
-		v.After, v.AfterWhen = o.After, conditionNames[o.AfterWhen]
+	v.Deadline, v.Keep = o.Deadline, o.Keep
+	if len(o.After) > 0 && !t.IsOfStage() { // the user has named no tasks for a stage
+		v.After, v.AfterWhen, v.Awaits = o.After, conditionNames[o.AfterWhen], t.Awaits()
 	}
 }
 
@@ -261,6 +261,7 @@ func Job(j *scheduler.Job) *api.Job {
 	}
 	v.Reuses, v.Reused = j.Reuse.Asked, j.Reuse.Inputs
 	showVerdict(v, j)
+	showStage(v, j.Stage)
 	return v
 }
 

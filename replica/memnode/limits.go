@@ -67,6 +67,7 @@ var errNoFiles = errors.New("a farm in memory has no files")
 
 func (noFiles) Upload(context.Context, []chunk.Chunk, func(uint64) error) error { return errNoFiles }
 func (noFiles) ReadOrLost(context.Context, chunk.Hash) ([]byte, error)          { return nil, errNoFiles }
+func (noFiles) HasLosses() bool                                                 { return false }
 func (noFiles) Absent([]chunk.Hash) []chunk.Hash                                { return nil }
 func (noFiles) Wanted(context.Context, []chunk.Hash) []chunk.Hash               { return nil }
 func (noFiles) LostUsers(context.Context) []string                              { return nil }

@@ -76,4 +76,5 @@ const (
 	Dependency                 // the end of another task rules out the start
 	Interrupted                // the task was running in the backup from which the farm was restored
 	Refused                    // the scheduler has refused the task's change or report
+	Skipped                    // earlier jobs of its pipeline lack the results for its inputs
 )

@@ -117,3 +117,16 @@ func (k *Keeper) findUsers(ctx context.Context) (users []string) {
 	}
 	return users
 }
+
+// HasLosses reports whether the node lacks a chunk that it has sought on the other nodes in vain.
+func (k *Keeper) HasLosses() bool {
+	v := &k.inventory
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, l := range v.lacking {
+		if l.sought {
+			return true
+		}
+	}
+	return false
+}

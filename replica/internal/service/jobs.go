@@ -72,13 +72,14 @@ func (n *Service) inspectJob(c *route.Call, id string) {
 			job.Unseen = apiconv.Unseen(s, job)
 			apiconv.ForeseeDisturbance(s, j, job)
 			job.Workers = apiconv.JobWorkers(s, j)
+			job.Stages = apiconv.Stages(s, j, c.Limited)
 		}
 	})
 	if job == nil {
 		n.show(c, apiconv.ShowJob(id))
 		return
 	}
-	n.answerDescribed(c, []*api.Job{job}, &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: job}})
+	n.answerDescribed(c, append([]*api.Job{job}, job.Stages...), &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: job}})
 }
 
 // answerDescribed lets the index complete the jobs of an answer, and sends it.
@@ -117,13 +118,25 @@ func (n *Service) removeJob(c *route.Call, id string) {
 	n.send(c, r)
 }
 
-// retryJob replaces the failed tasks of a job one after the other, and answers with the job.
+// retryJob replaces the failed tasks of a job and of its pipeline one after the other, and answers with the job.
 // This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
 // and continues with the remaining tasks.
 func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 	if !n.router.AwaitCurrent(c) { // a state that is behind can have nothing to retry
 		return
 	}
+	var requests []*api.RetryJob
+	n.store.FSM.View(func(s *scheduler.State) { requests = apiconv.PipelineRetries(s, q, c.Limited) })
+	for _, request := range requests {
+		if !n.retryOneJob(c, request) {
+			return
+		}
+	}
+	n.show(c, apiconv.ShowJobWithStages(q.Id, c.Limited))
+}
+
+// retryOneJob returns false if it has ended the call.
+func (n *Service) retryOneJob(c *route.Call, q *api.RetryJob) bool {
 	retry := &apiconv.Retry{Request: q}
 	for over, permitted := false, false; !over; {
 		var steps []*scheduler.Replace
@@ -131,23 +144,23 @@ func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = retry.NextSteps(s) })
 		if refusal != nil {
 			c.FailWith(refusal)
-			return
+			return false
 		}
 		if len(steps) == 0 {
 			continue
 		}
 		if !permitted && !n.mayRetry(c, q.Id) {
-			return
+			return false
 		}
 		permitted = true
 		for _, cmd := range steps {
 			if err := n.store.Commit(n.life.Ctx, c.Request(cmd)); err != nil {
 				n.router.Retry(c, err)
-				return
+				return false
 			}
 		}
 	}
-	n.show(c, apiconv.ShowJob(q.Id))
+	return true
 }
 
 // retriesPerRead is the number of tasks that mayRetry examines before it unlocks the state.

@@ -71,10 +71,15 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	})
 }
 
-// wouldReuseLost reports whether a submission would get an earlier result that nobody can read.
+// wouldReuseLost reports whether a submission would get an earlier result that nobody can read. The task of a stage
+// finds its earlier result only later, so any loss counts for it.
 func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
 	var earlier *scheduler.TaskRecord
-	n.store.FSM.View(func(s *scheduler.State) { earlier = s.WouldReuse(cmd, by) })
+	var isOfStage bool
+	n.store.FSM.View(func(s *scheduler.State) { earlier, isOfStage = s.WouldReuse(cmd, by), s.Pipelines.IsOpenStage(cmd.Job) })
+	if isOfStage {
+		return n.values.HasLosses()
+	}
 	return earlier != nil && (n.values.IsLost(earlier.OutputFiles()) || n.values.IsLost(earlier.LargeResult))
 }
 

@@ -19,6 +19,7 @@ type Files interface {
 	Absent([]chunk.Hash) []chunk.Hash
 	Wanted(context.Context, []chunk.Hash) []chunk.Hash
 	LostUsers(context.Context) []string
+	HasLosses() bool
 
 	// The clients of a local farm use the files themselves.
 	LocalFolder() string

@@ -78,3 +78,6 @@ func (n *Values) IsLost(m *chunk.Manifest) bool {
 	defer cancel()
 	return transfer.IsLost(n.ReadChunks(ctx, n.copies.Absent(m.Chunks), func(chunk.Hash, []byte) {}))
 }
+
+// HasLosses reports whether this node has sought any chunk on the other nodes in vain.
+func (n *Values) HasLosses() bool { return n.copies.HasLosses() }

@@ -1,0 +1,99 @@
+package apiconv
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// maxLaterStages is the number of later jobs that the description of a job shows.
+const maxLaterStages = 64
+
+// earlierJobs returns the jobs that a stage names.
+func earlierJobs(spec *api.JobSpec) (list []scheduler.EarlierJob) {
+	add := func(use scheduler.Use, ids []string) {
+		for _, id := range ids {
+			list = append(list, scheduler.EarlierJob{ID: id, Use: use})
+		}
+	}
+	add(scheduler.FromEach, spec.GetFrom())
+	add(scheduler.FromAll, spec.GetFromAll())
+	add(scheduler.AfterAll, spec.GetAfter())
+	return list
+}
+
+// showStage adds the fields of a stage to the description of a job. x can be nil.
+func showStage(v *api.Job, x *scheduler.JobStage) {
+	if x == nil {
+		return
+	}
+	v.Skipped, v.SkippedTasks = x.Skipped, x.SkippedTasks
+	for _, e := range x.Earlier {
+		switch e.Use {
+		case scheduler.FromEach:
+			v.From = append(v.From, e.ID)
+		case scheduler.FromAll:
+			v.FromAll = append(v.FromAll, e.ID)
+		case scheduler.AfterAll:
+			v.After = append(v.After, e.ID)
+		}
+	}
+}
+
+// seenBy selects the jobs that a token can read. nil stands for a token without limits.
+func seenBy(limited *scheduler.Token) func(*scheduler.Job) bool {
+	return func(j *scheduler.Job) bool { return limited == nil || limited.SeesJob(j.By) }
+}
+
+// Stages returns api.Job.Stages.
+func Stages(s *scheduler.State, j *scheduler.Job, limited *scheduler.Token) (stages []*api.Job) {
+	members := s.Pipelines.Of(j, maxLaterStages, seenBy(limited))
+	if len(members) == 1 {
+		return nil
+	}
+	for _, member := range members {
+		v := Job(member.Job)
+		AddWork(s, v)
+		stages = append(stages, v)
+	}
+	return stages
+}
+
+// ShowJobWithStages is like ShowJob, but adds the pipeline of the job.
+func ShowJobWithStages(id string, limited *scheduler.Token) View {
+	return func(s *scheduler.State) *api.Reply {
+		reply := ShowJob(id)(s)
+		if v := reply.GetJob(); v != nil {
+			v.Stages = Stages(s, s.Job(id), limited)
+		}
+		return reply
+	}
+}
+
+// PipelineRetries returns a request for each job that the retry of one includes, the earliest first. New limits apply to that job and
+// the earlier ones. A client that only continues its own job gets no further requests.
+//
+// Only the round of the named job is known to the client. So a call that a new leader repeats can give the failed inputs
+// of the others one further attempt.
+func PipelineRetries(s *scheduler.State, q *api.RetryJob, limited *scheduler.Token) (requests []*api.RetryJob) {
+	j := s.Job(q.Id)
+	if j == nil || q.Resume {
+		return []*api.RetryJob{q}
+	}
+	for _, member := range s.Pipelines.ToRetry(j, seenBy(limited)) {
+		request := &api.RetryJob{}
+		switch {
+		case member.ID == j.ID:
+			requests = append(requests, q)
+			continue
+		case member.LacksEnd(): // only its client can continue it
+			continue
+		case member.Precedes:
+			request = proto.CloneOf(q)
+		}
+		request.Id, request.Round = member.ID, member.Round+1
+		requests = append(requests, request)
+	}
+	return requests
+}
