@@ -179,14 +179,19 @@ func (p *Pipelines) AwaitedJob(t *TaskRecord) (job, task string) {
 }
 
 func (p *Pipelines) describeWait(t *TaskRecord) string {
-	switch job, task := p.AwaitedJob(t); {
-	case job == t.Job:
-		return "a comparison of the results of its earlier jobs"
-	case task != "":
-		return "job " + job + ", where task " + task + " has not ended"
-	default:
-		return "job " + job
+	if _, task := p.AwaitedJob(t); task != "" {
+		return p.describeJobWait(t) + ", where task " + task + " has not ended"
 	}
+	return p.describeJobWait(t)
+}
+
+// describeJobWait is describeWait without the task, so that the tasks of a stage share the text.
+func (p *Pipelines) describeJobWait(t *TaskRecord) string {
+	job, _ := p.AwaitedJob(t)
+	if job == t.Job {
+		return "a comparison of the results of its earlier jobs"
+	}
+	return "job " + job
 }
 
 // announce tells the tasks that wait for a job that they must look again. order is that of the newest task.

@@ -49,6 +49,8 @@ func (w WaitReasons) withoutPause(t *TaskRecord) WaitReason {
 		return WaitReason{Code: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks", Blocked: true, Delayed: true, Stuck: true}
 	case t.Blocked():
 		return WaitReason{Code: waiting.Condition, Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
+	case t.awaiting && t.IsOfStage():
+		return WaitReason{Code: waiting.EarlierJob, Text: s.Pipelines.describeJobWait(t), Delayed: true}
 	case t.awaiting:
 		return WaitReason{Code: waiting.Dependency, Text: "other tasks", Delayed: true}
 	case t.inBackoff(s.due()) && t.memoryWait.awaitsRepairs():

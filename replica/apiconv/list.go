@@ -112,7 +112,7 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 		return false
 	case t.Outdated(): // another task replaced it, because its change no longer fit
 		return false
-	case !t.Handling().ListedFor(q.Job != "", q.State != ""):
+	case !t.Handling().ListedFor(q.Job != "", q.State != ""), t.OnlySkipped() && q.State != "" && q.Job == "":
 		return false
 	case q.Key == "" && len(q.Needs) == 0:
 		return true
