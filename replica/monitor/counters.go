@@ -46,7 +46,7 @@ func newTaskCounters(r *prometheus.Registry) *taskCounters {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: taskBuckets}, []string{"queue"})
 	}
 	c := &taskCounters{
-		finished: counter("farm_tasks_finished_total", "Tasks that have ended: succeeded, failed or cancelled.", "queue", "state"),
+		finished: counter("farm_tasks_finished_total", "Tasks that have ended: succeeded, failed, cancelled or skipped.", "queue", "state"),
 		failures: counter("farm_failures_total", "Failed tasks, and attempts that were retried, by the kind of their error.", "queue", "cause"),
 		retries:  counter("farm_retries_total", "Attempts that failed with retries left.", "queue"),
 		reruns:   counter("farm_reruns_total", "Attempts without effect or error: blocked, outdated, incomplete, or returned by a faulty worker.", "queue", "cause"),
@@ -72,6 +72,8 @@ func (c *taskCounters) count(now int64, events []taskEvent) {
 		case e.kind == attemptAssigned:
 			q.wait.Observe(seconds(now - e.since))
 		case e.kind == taskEnded && e.task.IsDropped(): // nobody has cancelled it, and its round runs again
+		case e.kind == taskEnded && e.result == skipped:
+			c.finished.WithLabelValues(q.label, skipped).Inc()
 		case e.kind == taskEnded:
 			q.finished[e.task.State].Inc()
 			c.countFailure(q, e)

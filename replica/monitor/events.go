@@ -31,6 +31,7 @@ const (
 	retried   = "retried" // failed with retries left
 	postponed = "postponed"
 	lost      = "lost"
+	skipped   = "skipped" // an earlier job lacks results for its inputs; the task can have this result too
 
 	// These attempts have no effect and no error, and their task runs again.
 	blocked     = "blocked"    // its condition was false
@@ -128,7 +129,10 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 				continue
 			}
 			e.kind, e.attempt, e.worker, e.result = taskEnded, t.Attempt, t.Worker, t.State.String()
-			if t.State == scheduler.Failed {
+			switch {
+			case t.OnlySkipped():
+				e.result = skipped
+			case t.State == scheduler.Failed:
 				e.cause = causeOf(t)
 			}
 		default:
@@ -156,6 +160,8 @@ func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
 		e.since = max(now-e.took, t.Submitted)
 	}
 	switch {
+	case t.OnlySkipped():
+		e.result = skipped
 	case t.State == scheduler.Failed:
 		e.result, e.cause = failed, causeOf(t)
 	case t.State.Final():

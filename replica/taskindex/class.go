@@ -19,6 +19,7 @@ type traits struct {
 	cause    string // of a failed or retrying task, see generalize
 	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
 	answered bool   // the error of the failed or retrying task is no problem, see scheduler.TaskRecord.Answered
+	skipped  bool   // the task has failed only because an earlier job lacks results, and that job has the problem
 	source   source.Source
 	hearing  source.Hearing
 	caveat   caveat
@@ -48,7 +49,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 		x.troubled, x.answered, x.cause = true, t.Answered(), generalize(lastCause(t))
 	}
 	x.source, x.hearing = t.Source(), t.Hearing()
-	x.handling = t.Handling()
+	x.handling, x.skipped = t.Handling(), t.OnlySkipped()
 	if x.answered { // its texts would use up the classes
 		x.cause = kinds.ReturnedError
 	}
@@ -57,6 +58,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 
 func (x *traits) appendKey(b []byte) []byte {
 	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing), byte(x.caveat), byte(x.handling)), x.troubled)
+	b = wire.AppendBool(b, x.skipped)
 	b = wire.AppendString(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.answered), x.retrying), x.pooled), x.cause)
 	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }

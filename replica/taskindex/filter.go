@@ -114,6 +114,8 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 		return false
 	case !x.handling.ListedFor(f.hasJob, f.state != 0), f.onlyUnhandled && x.handling != scheduler.Unhandled:
 		return false
+	case x.skipped && f.state != 0 && !f.hasJob: // a list of failures has each bad input once
+		return false
 	case f.caveat != noCaveat && f.caveat != x.caveat:
 		return false
 	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):

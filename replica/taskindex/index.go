@@ -92,7 +92,7 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 	switch {
 	case t.State == scheduler.Succeeded:
 		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
-	case t.State == scheduler.Failed && !c.answered:
+	case t.State == scheduler.Failed && !c.answered && !c.skipped:
 		d.activity.add(t.Finished, &c.scope, seriesFailed)
 	}
 }

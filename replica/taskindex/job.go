@@ -126,7 +126,8 @@ func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) 
 }
 
 // whyWaits returns the reason why a job waits, or nil. It is the one answer to that question, which all commands and pages
-// show. Tasks that are stuck always count. Other reasons count only while nothing of the job runs.
+// show. Tasks that are stuck always count, and so do those that wait for an earlier job, which then sets the pace. Other
+// reasons count only while nothing of the job runs.
 func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.JobWait {
 	groups := slices.DeleteFunc(slices.Concat(live.queued, begin), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
 	slices.SortStableFunc(groups, func(a, b queuedGroup) int {
@@ -134,8 +135,11 @@ func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.J
 		// Tasks behind others in a namespace wait for the same thing as the first one.
 		return cmp.Or(trueFirst(x.Stuck, y.Stuck), trueFirst(x.Code != waiting.Turn, y.Code != waiting.Turn), cmp.Compare(b.tasks, a.tasks))
 	})
-	if len(groups) > 0 && (groups[0].class.wait.Stuck || live.running == 0) {
-		g, w := groups[0], groups[0].class.wait
+	counts := func(g queuedGroup) bool {
+		return g.class.wait.Stuck || g.class.wait.Code == waiting.EarlierJob || live.running == 0
+	}
+	if i := slices.IndexFunc(groups, counts); i >= 0 {
+		g, w := groups[i], groups[i].class.wait
 		return &api.JobWait{Cause: string(w.Code), Text: w.Text, Remedy: w.Remedy, Stuck: w.Stuck, Fold: g.fold, Tasks: g.tasks, Task: g.first, Queue: g.class.scope.Queue}
 	}
 	switch {

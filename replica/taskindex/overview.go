@@ -156,6 +156,10 @@ func (o *overviewer) addFinished() {
 		if c.handling != scheduler.Unhandled {
 			return
 		}
+		if c.skipped {
+			o.out.Tasks["skipped"] += tasks
+			return
+		}
 		withCaveat[c.caveat] += tasks
 		if c.answered {
 			o.out.Answers += tasks
