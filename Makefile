@@ -101,12 +101,13 @@ lint: ## check farm's own rules and the types for macOS and Windows, and run gol
 	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./internal/dev/typecheck
 	lint="$(LINT)" && for module in $(LINTED); do (cd $$module && GOGC=400 GOMEMLIMIT=6GiB "$$lint" run) || exit; done
 
-sim: ## simulate farms in one process, with tasks, objects and steps, each for SECONDS=60 SEED=1
+sim: ## simulate farms in one process, with tasks, objects, steps and pipelines, each for SECONDS=60 SEED=1
 	@mkdir -p bin
 	$(GO) build -o bin/simulate ./chaos/sim/simulate
 	bin/simulate -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -objects -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -steps -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
+	bin/simulate -pipelines -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 
 bench-peers: build ## compare farm with NATS, Python, ipyparallel, GNU parallel, Ray and Restate: PEERS="-only map" ROUNDS=3
 	$(GO) -C bench/peers run . -farm "$(CURDIR)/bin/farm" -rounds $(ROUNDS) $(PEERS)

@@ -10,11 +10,14 @@ import (
 // monotonic clock.
 
 // wall returns the time of the node's wall clock.
-func (n *node) wall() int64 { return epoch + int64(n.w.now+n.skew) }
+func (n *node) wall() int64 { return epoch + n.w.elapsed() + int64(n.skew) }
+
+// elapsed returns the monotonic clock from which nodes compute the log time.
+func (w *world) elapsed() int64 { return int64(w.now + w.pipelines.leapt) }
 
 // logTime returns the log time as this node computes it when it leads.
 func (n *node) logTime() int64 {
-	return n.clock.Now(logtime.Reading{Wall: n.wall(), Elapsed: int64(n.w.now)})
+	return n.clock.Now(logtime.Reading{Wall: n.wall(), Elapsed: n.w.elapsed()})
 }
 
 // today returns the calendar time as this node computes it when it leads.
@@ -38,7 +41,7 @@ func (n *node) checkCalendar() {
 		}
 		differences = append(differences, logtime.Difference(o.wall(), today, today))
 		if o != n {
-			o.clock.Told(now, int64(n.w.now))
+			o.clock.Told(now, n.w.elapsed())
 		}
 	}
 	if by := logtime.Correction(differences); by != 0 {

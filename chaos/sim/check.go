@@ -47,6 +47,7 @@ type checker struct {
 	idleSeconds     int             // in which memory was free, and no wait for it has ended
 	expectedObjects
 	expectedSteps
+	stages map[string]*expectedStage // the newest job with each ID
 }
 
 // attemptID identifies an attempt on a worker.
@@ -202,6 +203,9 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.w.fail("panic", "entry %d: %v", index, err)
 	}
 	c.results, c.effects = c.results[:0], c.effects[:0]
+	if c.w.plan.pipelines {
+		return c.commitToPipelines(index, now, cmds)
+	}
 	c.checkPatience() // before the entry too, because it may end a wait that was too long
 	portion := portionOf(c.state.Memory())
 	var restarted *reloadedState
@@ -1037,6 +1041,9 @@ func (c *checker) compareHash(who string, index uint64, sum string) {
 
 // allEnded reports whether all tasks, jobs and loops have ended and no schedule is active.
 func (c *checker) allEnded() bool {
+	if c.w.plan.pipelines {
+		return c.pipelinesEnded()
+	}
 	if c.unfinishedTasks > 0 || c.hasActiveSchedule() || slices.ContainsFunc(c.allSteps, (*expectedStep).expectsMore) {
 		return false
 	}
@@ -1063,6 +1070,7 @@ func (c *checker) cleanUp() {
 	c.changeAwaited()
 	c.removeParkedRequests()
 	c.completeSteps()
+	c.completePipelines()
 	for _, w := range c.state.Workers() {
 		if name := "use " + w.ID; w.Drain {
 			if x := c.w.calls[name]; x != nil && x.answered {
@@ -1075,7 +1083,7 @@ func (c *checker) cleanUp() {
 
 // unfinished describes everything that has not ended.
 func (c *checker) unfinished() string {
-	out := c.w.describeWaiting()
+	out := append(c.w.describeWaiting(), c.unfinishedStages()...)
 	for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
 		if k := c.tasks[id]; k.final == 0 {
 			t := c.state.Task(id)
@@ -1116,6 +1124,10 @@ func (c *checker) unfinished() string {
 
 // compareNodes compares the tasks and namespaces of every node with their expected state.
 func (c *checker) compareNodes() {
+	if c.w.plan.pipelines {
+		c.checkPipelineRemovals()
+		return
+	}
 	c.checkChunks()
 	c.checkRemovals()
 	if c.w.plan.steps {

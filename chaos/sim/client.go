@@ -49,6 +49,8 @@ func (w *world) inject(e *Event) {
 		w.injectForMemory(e)
 	case doStep, doPart, doChange, doMeddle:
 		w.injectForSteps(e)
+	case doStage, doRetryJob, doRemoveJob, doBreak, doLeap:
+		w.injectForPipelines(e)
 	case doSchedule:
 		w.callFarm("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick

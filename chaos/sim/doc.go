@@ -7,11 +7,12 @@
 //	make sim SECONDS=60 SEED=1
 //	go run ./chaos/sim/simulate chaos/sim/testdata/held-not-begun.txt
 //
-// There are three kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
+// There are four kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
 // deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
 // Search.Steps selects steps and loops, whose users cancel, stop, continue, resume, undo and remove them.
+// Search.Pipelines selects chains, joins and reductions of jobs, which fail, are cancelled, retried, edited and removed, and expire.
 // An event can wait for a wave of a loop (moments.go), so tests can let each planned end meet each wave.
-// In all kinds an operator follows the advice in the status, in refusals and in remarks.
+// In the first three kinds an operator follows the advice in the status, in refusals and in remarks.
 // A third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and portions.
 // Each farm begins at the feature level of the last release, and most rise to the newest level.
 //
@@ -125,6 +126,9 @@
 //	failure   a loop whose call has failed in round N shows round N-1, and repeats round N only for a retry
 //	growth    a loop keeps one succeeded task for each member, and no record of the others
 //	undo      an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
+//	stage     each result in a pipeline is that of a plain loop, also a reused one; no input runs before its earlier jobs
+//	          permit it, or is skipped without a cause; a job keeps the products that a later one can still need; and when
+//	          the causes are gone, one retry of a stage finishes its pipeline
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the
 //	          same hash at the same entry, whatever the batches, crashes and snapshots
 //	disk      a node starts again after a crash, and its log reaches back to its state

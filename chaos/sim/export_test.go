@@ -1,6 +1,11 @@
 package sim
 
-var DrawObjects, DrawSteps = drawObjects, drawSteps
+var DrawObjects, DrawSteps, DrawPipelines = drawObjects, drawSteps, drawPipelines
+
+// RarestOfPipelines returns the lowest count among the events that only pipelines have.
+func (s *EventCounts) RarestOfPipelines() int {
+	return min(s.stages, s.skipped, s.reused, s.split, s.removed, s.expired)
+}
 
 // RarestOfSteps returns the lowest count among the events that only steps have.
 func (s *EventCounts) RarestOfSteps() int {

@@ -34,7 +34,7 @@ func (d *planner) addRaise() {
 // raiseToFloor commits the entry after which a new farm serves.
 func (w *world) raiseToFloor() {
 	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.FloorLevel}}
-	if w.plan.effects { // the last release refuses them
+	if w.plan.effects || w.plan.pipelines { // the last release refuses them
 		commands = append(commands, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.AdoptWork{})
 	}
 	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
@@ -46,6 +46,9 @@ func (k *worker) capabilities() []string {
 	has := slices.Clone(k.has)
 	if k.w.plan.objects || k.w.plan.steps {
 		has = []string{kinds.ArchCapability(arch), networkNeed, programNeed}
+	}
+	if k.w.plan.pipelines {
+		has = []string{commandNeed}
 	}
 	supported := uint64(scheduler.NewestLevel)
 	if k.id == "w3" {

@@ -114,7 +114,7 @@ func (n *node) open() {
 	}
 	n.machine, n.up, n.applying, n.entryScheduled = m, true, false, false
 	n.clock = logtime.Clock{}
-	m.View(func(s *scheduler.State) { n.clock.Saw(s, int64(n.w.now)) })
+	m.View(func(s *scheduler.State) { n.clock.Saw(s, n.w.elapsed()) })
 	n.roster = leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: beatTime})
 	n.applied = n.onDisk()
 	if n.applied < n.deletedLog {
@@ -296,7 +296,7 @@ func (n *node) onApply(a fsm.Applied) {
 	if want, got := n.w.log[a.Index-1].decided, digest(a.Results, a.Effects); got != want {
 		n.w.fail("replicas", "%s made other decisions than the first node at entry %d", n.id, a.Index)
 	}
-	n.clock.Saw(a.State, int64(n.w.now))
+	n.clock.Saw(a.State, n.w.elapsed())
 	if n.leading {
 		n.roster.SendEffects(a.State, a.Effects)
 	}

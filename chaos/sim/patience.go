@@ -126,7 +126,7 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 	e, life := &n.w.checker.waits, workerLife{c.Worker, c.Incarnation}
 	s := n.w.checker.state
 	w := s.Worker(c.Worker)
-	if n.w.leader != n || n.applied < uint64(len(n.w.log)) || w == nil || w.Incarnation != c.Incarnation {
+	if n.w.plan.pipelines || n.w.leader != n || n.applied < uint64(len(n.w.log)) || w == nil || w.Incarnation != c.Incarnation {
 		return
 	}
 	limit, extra := e.limits[life], time.Duration(0)

@@ -26,6 +26,8 @@ type Plan struct {
 
 	objects bool // the farm is secured, and its workers run methods
 	steps   bool // clients run steps and loops
+	// pipelines means that all work belongs to the stages of pipelines. The model of pipelinecheck.go replaces that of tasks.
+	pipelines bool
 	// In an undisturbed plan, only the events disturb the loop of stretches.go, and no crash comes
 	// before a doFail. Each moment for which an event waits must come.
 	undisturbed bool
@@ -350,7 +352,7 @@ func (p *Plan) String() string {
 
 // properties returns the fields that a transcript sets with a single word.
 func (p *Plan) properties() map[string]*bool {
-	return map[string]*bool{"calm": &p.Calm, "offers": &p.Offers, "objects": &p.objects, "steps": &p.steps,
+	return map[string]*bool{"calm": &p.Calm, "offers": &p.Offers, "objects": &p.objects, "steps": &p.steps, "pipelines": &p.pipelines,
 		"undisturbed": &p.undisturbed, "unflagged": &p.unflagged, "effects": &p.effects}
 }
 

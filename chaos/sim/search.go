@@ -18,6 +18,8 @@ type Search struct {
 	Shrink   time.Duration // maximum time for shortening a failing history
 	Objects  bool          // search the histories of deployed objects
 	Steps    bool          // search the histories of steps and loops
+
+	Pipelines bool // search the histories of pipelines
 }
 
 // Found is the result of a search.
@@ -41,6 +43,9 @@ func (s Search) Run() *Found {
 	}
 	if s.Steps {
 		draw = drawSteps
+	}
+	if s.Pipelines {
+		draw = drawPipelines
 	}
 	var mu sync.Mutex
 	var next atomic.Uint64
@@ -92,6 +97,10 @@ func (f *Found) Report(out io.Writer) {
 		fmt.Fprintf(out, "%d stretches stored, %d lost, %d stores for lack of memory\n", s.stores, s.dropped, s.tight)
 		fmt.Fprintf(out, "%d sprints ended, %d of them without all answers, %d faults between their batches\n", s.sprints, s.unheard, s.broken)
 		fmt.Fprintf(out, "%d timers, requests and other effects of stored rounds, %d of dropped rounds\n", s.effects, s.voidEffects)
+	}
+	if s.stages > 0 {
+		fmt.Fprintf(out, "%d stages succeeded, with %d skipped and %d reused inputs and %d split batches; %d jobs removed, %d expired\n",
+			s.stages, s.skipped, s.reused, s.split, s.removed, s.expired)
 	}
 	if s.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",

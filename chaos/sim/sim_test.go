@@ -66,6 +66,16 @@ func TestSearchSteps(t *testing.T) {
 	})
 }
 
+// TestSearchPipelines is like TestSearch for farms that run pipelines.
+func TestSearchPipelines(t *testing.T) {
+	search(t, sim.Search{Pipelines: true, Limit: seeds.Count(10, 100)}, func(f *sim.Found) int {
+		if !tier.IsNightly {
+			return f.Histories
+		}
+		return min(f.Stats.RarestOfPipelines(), f.Stats.Crashes)
+	})
+}
+
 // TestTranscripts runs histories that found faults in the past.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -99,6 +109,9 @@ func TestSameSeedSameHistory(t *testing.T) {
 		}
 		if s%6 == 3 {
 			p = sim.DrawSteps(s)
+		}
+		if s%6 == 4 {
+			p = sim.DrawPipelines(s)
 		}
 		first := sim.Run(p, false)
 		again, err := sim.Parse(p.String())

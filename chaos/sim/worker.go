@@ -54,6 +54,8 @@ type execution struct {
 	sickness string        // of its worker when it started
 	delay    time.Duration // see doSlow
 	slotFree bool
+
+	ofStage *api.Complete // the report of an attempt in a pipeline
 }
 
 // Cancel implements attempts.Execution.
@@ -338,6 +340,10 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	if !a.Pooled {
 		k.running++
 	}
+	if k.w.plan.pipelines {
+		k.startInStage(x)
+		return
+	}
 	if x.work.shares() {
 		x.view = k.viewOf(x)
 	}
@@ -396,6 +402,9 @@ func (k *worker) finish(x *execution) {
 func (k *worker) report(x *execution) attempts.Report {
 	if x.sickness != "" && !k.stopping[x.Attempt] {
 		return k.sickReport(x)
+	}
+	if x.ofStage != nil {
+		return k.reportOfStage(x)
 	}
 	in, op := x.Assign, x.work.op
 	r := &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: in.Epoch, Base: x.Base, Took: int64(k.now().Sub(x.Started)), Ending: api.Ending_SUCCESS, Outcome: outcome(x.Task)}

@@ -82,6 +82,13 @@ type EventCounts struct {
 	unheard  int // those that have ended without all answers
 	broken   int // faults directly after a batch or an answer
 
+	stages  int // that have succeeded
+	skipped int // inputs
+	reused  int // inputs of stages
+	split   int // batches of stages that were divided or have yielded
+	removed int // jobs of pipelines
+	expired int // the same
+
 	effects     int // of stored rounds
 	voidEffects int // of rounds that were dropped
 }
@@ -134,6 +141,12 @@ func (s *EventCounts) add(o EventCounts) {
 	s.sprints += o.sprints
 	s.unheard += o.unheard
 	s.broken += o.broken
+	s.stages += o.stages
+	s.skipped += o.skipped
+	s.reused += o.reused
+	s.split += o.split
+	s.removed += o.removed
+	s.expired += o.expired
 	s.effects += o.effects
 	s.voidEffects += o.voidEffects
 	s.Snapshots += o.Snapshots
@@ -220,6 +233,7 @@ type world struct {
 	hasHastyEnd    bool // a planned end has run out of time
 	finishedRounds finishedRounds
 	failure        plannedFailure
+	pipelines      pipelineUsers
 	lastEffect     int // number of the newest effect, see effects.go
 }
 
@@ -410,7 +424,7 @@ func (w *world) start() {
 	}
 	w.append(record{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
 	w.raiseToFloor()
-	if w.plan.objects || w.plan.undisturbed || w.plan.effects {
+	if w.plan.objects || w.plan.undisturbed || w.plan.effects || w.plan.pipelines {
 		w.prepareObjects()
 	}
 	w.elect()

@@ -24,6 +24,7 @@ func main() {
 	keep := flag.String("keep", "", "write the transcript of a failing history to `FILE`")
 	objects := flag.Bool("objects", false, "simulate deployed objects instead of tasks and jobs")
 	steps := flag.Bool("steps", false, "simulate steps and loops instead of tasks and jobs")
+	pipelines := flag.Bool("pipelines", false, "simulate pipelines instead of tasks and jobs")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		os.Exit(again(flag.Args()))
@@ -33,7 +34,7 @@ func main() {
 		*seed = uint64(time.Now().UnixNano()) % 1_000_000_000
 	}
 	fmt.Printf("seed %d\n", *seed)
-	f := sim.Search{Seed: *seed, Objects: *objects, Steps: *steps,
+	f := sim.Search{Seed: *seed, Objects: *objects, Steps: *steps, Pipelines: *pipelines,
 		For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel, Shrink: time.Duration(*shrink) * time.Second}.Run()
 	f.Report(os.Stdout)
 	if f.Failed == nil {
