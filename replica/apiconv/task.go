@@ -266,8 +266,8 @@ func Job(j *scheduler.Job) *api.Job {
 
 // JobWithWork is like Job, but adds what its tasks run unless they are cells.
 func JobWithWork(j *scheduler.Job) *api.Job {
-	v := InspectedJob(j)
-	v.StoredBytes = 0
+	v, spec := jobWithSpec(j)
+	v.Signature = spec.Signature
 	if kinds.Of(v.Spec.GetKind(), v.Spec.GetHandler()).Name == kinds.Cell {
 		v.Spec = nil
 	}
@@ -276,15 +276,20 @@ func JobWithWork(j *scheduler.Job) *api.Job {
 
 // InspectedJob is like Job, but adds what its tasks run, and the bytes that the job itself stores. The index of tasks adds the rest.
 func InspectedJob(j *scheduler.Job) *api.Job {
-	v := Job(j)
+	v, _ := jobWithSpec(j)
 	v.StoredBytes = j.StoredBytes()
-	var spec api.JobSpec
-	if proto.Unmarshal(j.Body, &spec) == nil {
+	return v
+}
+
+// jobWithSpec describes a job with the parts of its spec that clients get. It also returns the whole spec.
+func jobWithSpec(j *scheduler.Job) (*api.Job, *api.JobSpec) {
+	v, spec := Job(j), &api.JobSpec{}
+	if proto.Unmarshal(j.Body, spec) == nil {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
 			Parameters: spec.Parameters, FileAttributes: spec.FileAttributes, Attached: attachedSizes(j.Attached), Here: spec.Here,
 			KeepFailedFiles: spec.KeepFailedFiles, Leftovers: spec.Leftovers, FoldCall: spec.FoldCall}
 	}
-	return v
+	return v, spec
 }
 
 // Worker describes a worker for clients. up reports whether the worker is connected, and

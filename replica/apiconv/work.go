@@ -104,13 +104,17 @@ func listMapTasks(q *api.ListMapTasks, by string) View {
 			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is not a map", first)
 		}
 		for ; t != nil && first-q.First < uint64(q.Inputs) && len(list.Tasks) < MaxListed && size < MaxListBytes; t, work = mapTask(s, q.Job, first) {
-			v := Task(t)
+			v := &api.Task{State: t.State.String()}
+			if !q.OnlyInputs {
+				v = Task(t)
+				v.Stdout, v.Stderr, v.StdoutEnd, v.StderrEnd = nil, nil, nil, nil
+				showNamedFiles(v, s, t, work, by)
+				size += len(t.Outcome) + len(v.Files.GetHashes()) + len(v.LargeResult.GetHashes())
+			}
 			showInputs(v, work)
-			v.First, v.Stdout, v.Stderr = first, nil, nil
-			v.StdoutEnd, v.StderrEnd = nil, nil
-			showNamedFiles(v, s, t, work, by)
+			v.First = first
 			list.Tasks = append(list.Tasks, v)
-			first, size = first+uint64(len(work.Inputs)), size+t.BodyBytes()+len(t.Outcome)+len(v.Files.GetHashes())+len(v.LargeResult.GetHashes())
+			first, size = first+uint64(len(work.Inputs)), size+t.BodyBytes()
 		}
 		if t != nil || job.Sealed && first < job.Inputs { // the next request reports a missing task
 			list.Next = strconv.FormatUint(first, 10)

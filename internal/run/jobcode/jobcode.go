@@ -32,7 +32,8 @@ func (r Report) Findings() *api.Findings {
 		answer.Findings = append(answer.Findings, r.Refusal)
 	}
 	if r.Signature != nil {
-		answer.InputType = records.Parameters(r.Signature).Encode()
+		types := records.SignatureOf(r.Signature)
+		answer.InputType, answer.ResultType = types.Inputs.Encode(), types.Results.Encode()
 	}
 	return answer
 }
