@@ -24,6 +24,8 @@ const (
 	MaxChunkBytes = describe.MaxChunkBytes
 	// MaxFileInputs is the greatest number of inputs of a map with InputFiles.
 	MaxFileInputs = check.MaxFileInputs
+	// MaxEarlierJobs is the greatest number of jobs in Map.From, Map.FromAll and Map.After together.
+	MaxEarlierJobs = check.MaxEarlierJobs
 )
 
 // Map describes a function, a handler or a command, and how to call it with each of many inputs. See Client.Map.
@@ -33,6 +35,17 @@ type Map struct {
 	// ErrConflict; see MapRun.Check. With Here, a map without an ID continues a job that still runs with the same
 	// command, variables, arguments and inputs.
 	ID string
+	// From, FromAll and After make the map a stage of a pipeline. They have the IDs of earlier jobs, at most MaxEarlierJobs
+	// together. These jobs must have all their inputs, as after MapRun.Submit, but need not have ended. See docs/pipelines.md.
+	//
+	// With From, the map has the inputs of these jobs, so pass nil as its own. Each input runs as soon as it has succeeded
+	// in all of them. With FromAll and After, each input waits until the whole jobs have succeeded; nil inputs then mean one run.
+	//
+	// A function or handler gets no input, but the result of its input in each job of From, and then a slice of all results for each
+	// job of FromAll. A command reads the earlier output on standard input. Commands and programs find the files in their folder
+	// that the earlier runs have created. After passes nothing on. An input whose earlier run has failed ends with ErrSkipped.
+	From, FromAll []string
+	After         []string `option:"-"`
 	// Source is a program, and Call the name of its function to call for each input. If the
 	// function has several parameters, each input is a JSON array of arguments. A new job is refused
 	// if the function changes a package variable that lacks the line //farm:cache.
@@ -189,7 +202,8 @@ type MapRun struct {
 // and "7" becomes a number for an int. The job stores the converted inputs, but InputFiles and MapRun.ResultsWith get
 // the original ones. MapRun.Verify and MapRun.Doubts name what does not reach the function.
 //
-// Map reads inputs as it needs them, so they can be many more than fit into memory. It reads them
+// A stage of a pipeline submits all its inputs before it yields the first result. Any other
+// map reads inputs as it needs them, so they can be many more than fit into memory. It reads them
 // on its own goroutine, and stops after Results has ended. If reading an input can block for long,
 // it should end with the context.
 func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun {

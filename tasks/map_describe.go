@@ -43,10 +43,13 @@ func (s *Map) jobSpec() *api.JobSpec {
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.KeepFiles = s.kind().Stated(), s.Handler, s.KeepFiles
 	spec.KeepFailedFiles = s.KeepFailedFiles
+	spec.From, spec.FromAll, spec.After = s.From, s.FromAll, s.After
 	if s.kind().Has(kinds.KeptFiles) {
 		spec.Leftovers = api.LeftoversOf(spec.Kind, !s.DiscardFiles && !s.Here)
 	}
-	spec.Parameters = s.Program.cargo().Parameters(s.Call)
+	if !spec.GetsProducts() {
+		spec.Parameters = s.Program.cargo().Parameters(s.Call)
+	}
 	spec.Argv = s.Command
 	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}

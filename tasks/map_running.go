@@ -12,8 +12,12 @@ func (r *MapRun) joinRunning(ctx context.Context) error {
 	if !r.mayJoin || r.spec.Supplied != nil {
 		return nil
 	}
-	m, inputs := r.describe(), lookahead.Of(r.inputs)
-	m.Inputs, r.inputs, r.mayJoin = inputs.Peek, inputs.All, false
+	m := r.describe()
+	r.mayJoin = false
+	if r.inputs != nil {
+		inputs := lookahead.Of(r.inputs)
+		m.Inputs, r.inputs = inputs.Peek, inputs.All
+	}
 	id, err := send.FindRunning(ctx, r.c.farm, m)
 	if id != "" {
 		r.ID, r.spec.ID = id, id

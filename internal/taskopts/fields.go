@@ -86,10 +86,11 @@ func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
 	return steps
 }
 
-// fieldOf returns the field for an option. The generated messages spell an abbreviation like a word.
+// fieldOf returns the field for an option. The generated messages spell an abbreviation like a word. A field with the
+// tag option:"-" only has the name of an option.
 func fieldOf(t reflect.Type, name string) (reflect.StructField, bool) {
 	if f, ok := t.FieldByName(name); ok {
-		return f, true
+		return f, f.Tag.Get("option") != "-"
 	}
 	return t.FieldByName(name[:1] + strings.ToLower(name[1:]))
 }

@@ -26,7 +26,11 @@ type Template struct {
 	args     [][]piece // for a shell, one element with the whole script
 	language Language  // nil without a shell
 	quote    Quoter    // can be nil
+	isClosed bool      // see Close
 }
+
+// Close keeps a line without a placeholder from getting the input as its last argument. Call it before any other method.
+func (t *Template) Close() { t.isClosed = true }
 
 // piece is text, or a pair of braces that an input may replace.
 type piece struct {
@@ -334,7 +338,7 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 	if len(raw) == 0 {
 		raw = json.RawMessage("null")
 	}
-	f := filler{number: number, absent: string(raw) == "null" && !t.NeedsInput(), usesWhole: t.has(whole)}
+	f := filler{number: number, absent: (t.isClosed || string(raw) == "null") && !t.NeedsInput(), usesWhole: t.has(whole)}
 	var err error
 	if !f.absent {
 		if f.input, err = parseInput(raw); err != nil {
@@ -351,7 +355,7 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 			line[i] = append(line[i], w)
 		}
 	}
-	if !f.used && !f.absent {
+	if !f.used && !f.absent && !t.isClosed {
 		last, err := f.word(piece{text: "{}", form: whole})
 		switch {
 		case err != nil:

@@ -42,6 +42,7 @@ type Type struct {
 	Hidden   []string // names of the fields of a Struct that JSON cannot set, because others have the same name
 
 	method  jsonMethod
+	writes  bool // it has a method MarshalJSON or MarshalText
 	array   bool // the List or the Bytes are an array, which JSON always writes as a list
 	length  int  // of an array
 	renames bool // the type or a part of it has a Field with a Tag
@@ -140,6 +141,7 @@ func describe(t types.Type, depth int) *Type {
 		elem.Name, elem.Pointer = name, true
 		return &elem
 	}
+	out.writes = hasMethod(t, "MarshalJSON") || hasMethod(t, "MarshalText")
 	switch path := types.TypeString(types.Unalias(t), nil); {
 	case path == "time.Time":
 		out.Kind = Time

@@ -28,6 +28,7 @@ type encodedType struct {
 	Tuple    bool           `json:"tuple,omitempty"`
 	Hidden   []string       `json:"hidden,omitempty"`
 	Method   jsonMethod     `json:"method,omitempty"`
+	Writes   bool           `json:"writes,omitempty"`
 	Array    bool           `json:"array,omitempty"`
 	Length   int            `json:"length,omitempty"`
 	Renames  bool           `json:"renames,omitempty"`
@@ -66,7 +67,7 @@ type typeEncoder struct {
 func (e *typeEncoder) encode(t *Type) encodedType {
 	out := encodedType{
 		Kind: t.Kind, Name: t.Name, Bits: t.Bits, Unsigned: t.Unsigned, Pointer: t.Pointer, Quoted: t.Quoted, Optional: t.Optional,
-		Private: t.Private, Tuple: t.Tuple, Hidden: t.Hidden, Method: t.method, Array: t.array, Length: t.length, Renames: t.renames,
+		Private: t.Private, Tuple: t.Tuple, Hidden: t.Hidden, Method: t.method, Writes: t.writes, Array: t.array, Length: t.length, Renames: t.renames,
 	}
 	if t.Elem != nil {
 		out.Elem = new(e.encode(t.Elem))
@@ -111,7 +112,7 @@ type typeDecoder struct {
 func (d *typeDecoder) decode(e *encodedType) *Type {
 	t := &Type{
 		Kind: e.Kind, Name: e.Name, Bits: e.Bits, Unsigned: e.Unsigned, Pointer: e.Pointer, Quoted: e.Quoted, Optional: e.Optional,
-		Private: e.Private, Tuple: e.Tuple, Hidden: e.Hidden, method: e.Method, array: e.Array, length: e.Length, renames: e.Renames,
+		Private: e.Private, Tuple: e.Tuple, Hidden: e.Hidden, method: e.Method, writes: e.Writes, array: e.Array, length: e.Length, renames: e.Renames,
 	}
 	isKnown := e.Kind >= Any && e.Kind <= Other && e.Deeper >= 0 && e.Deeper < len(d.list)
 	lacksElem := (e.Kind == List || e.Kind == Map) && e.Elem == nil

@@ -15,7 +15,7 @@ import (
 
 // Built returns the program with the executables that a package has given.
 func Built(ctx context.Context, source *gobuild.Package, built []gobuild.Executable) (*Program, error) {
-	return loadedSource{Package: source, inputTypes: new(sync.Map), refusals: new(sync.Map)}.program(ctx, built)
+	return loadedSource{Package: source, signatures: new(sync.Map), refusals: new(sync.Map)}.program(ctx, built)
 }
 
 // program returns the program with these executables.
@@ -44,7 +44,7 @@ func (f fileContent) WriteTo(w io.Writer) (int64, error) {
 // loadedSource is the programSource of a folder.
 type loadedSource struct {
 	*gobuild.Package
-	inputTypes *sync.Map // by function; each call of Signature parses packages again
+	signatures *sync.Map // by function; each call of Signature parses packages again
 	refusals   *sync.Map // likewise for CheckVariables
 }
 
@@ -59,9 +59,9 @@ func (s loadedSource) checkVariables(ctx context.Context, function string) (*api
 	return refusal, err
 }
 
-func (s loadedSource) inputType(ctx context.Context, function string) *records.Type {
-	if known, ok := s.inputTypes.Load(function); ok {
-		return known.(*records.Type)
+func (s loadedSource) signature(ctx context.Context, function string) records.Signature {
+	if known, ok := s.signatures.Load(function); ok {
+		return known.(records.Signature)
 	}
 	signature := s.Signature
 	if s.CheckMethod(function) == nil {
@@ -69,10 +69,10 @@ func (s loadedSource) inputType(ctx context.Context, function string) *records.T
 	}
 	sig, err := signature(ctx, function)
 	if err != nil { // CheckCall or the tasks report a function that cannot be called
-		return nil
+		return records.Signature{}
 	}
-	t := records.Parameters(sig)
-	s.inputTypes.Store(function, t)
+	t := records.SignatureOf(sig)
+	s.signatures.Store(function, t)
 	return t
 }
 

@@ -22,12 +22,12 @@ func TestProgramKnowsTheTypeOfItsInputs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Program{source: loadedSource{Package: loaded, inputTypes: new(sync.Map)}}
-	typ := p.InputType(t.Context(), "Price")
+	p := &Program{source: loadedSource{Package: loaded, signatures: new(sync.Map)}}
+	typ := p.Signature(t.Context(), "Price").Inputs
 	if typ == nil || !slices.Equal(typ.Names(), []string{"UnitPrice"}) {
 		t.Fatalf("the type is %+v", typ)
 	}
-	if p.InputType(t.Context(), "Price") != typ {
+	if p.Signature(t.Context(), "Price").Inputs != typ {
 		t.Error("the program has read its source again")
 	}
 }

@@ -27,7 +27,7 @@ type programSource interface {
 	parameters(function string) []string
 	origin(ctx context.Context, p *Program) Origin
 	OnceFault(ctx context.Context, method string) (string, error)
-	inputType(ctx context.Context, function string) *records.Type
+	signature(ctx context.Context, function string) records.Signature
 	// asReleased returns the program that the last release would build from the source of p, or nil.
 	asReleased(ctx context.Context, p *Program) *Program
 }
@@ -109,12 +109,12 @@ func (p *Program) Parameters(function string) (names []string) {
 	return names
 }
 
-// InputType returns the type of a function's inputs, or nil if it is not known.
-func (p *Program) InputType(ctx context.Context, function string) *records.Type {
+// Signature returns the types of a function, as far as they are known.
+func (p *Program) Signature(ctx context.Context, function string) records.Signature {
 	if p.source == nil {
-		return nil
+		return records.Signature{}
 	}
-	return p.source.inputType(ctx, function)
+	return p.source.signature(ctx, function)
 }
 
 // FoldSource returns the cell that declares a function of the program with all that it needs. The function must

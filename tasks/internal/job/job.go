@@ -52,7 +52,7 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 	if err := job.Open(ctx); err != nil {
 		return job.Abandon(ctx, err)
 	}
-	stream, err := job.Stream(ctx, progress)
+	stream, err := job.Results(ctx, progress)
 	if err != nil {
 		return job.Abandon(ctx, err)
 	}
@@ -61,6 +61,9 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 
 	limit := &read.Limit{StopAfter: job.StopAfter(), HasFold: m.HasFold()}
 	out.Read.Limit = limit
+	if m.Spec.IsStage() && m.KeepInputs && plan.Template != nil { // its tasks come from lists, which lack the standard error
+		out.Read.Stderr = true
+	}
 	results := read.New(farm, m.ID, stream, out.Read)
 
 	more, err := delivery.Run(ctx, results, out.Yield)

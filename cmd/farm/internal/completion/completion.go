@@ -157,7 +157,7 @@ var argKinds = map[string][]string{
 
 // flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.
 var flagKinds = map[string]string{
-	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "final state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
+	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "final state", "task cancel state": "live state", "after": "task", "run after": "job", "map after": "job", "from": "job", "from-all": "job", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
 	"log-format": "log format", "format": "format", "separator": "separator", "arch": "arch", "use": "grant",
 	"deploy ns": "deployment", "deploy label": "label",
 }

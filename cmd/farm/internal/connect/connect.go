@@ -45,6 +45,8 @@ type Connector struct {
 	NoSandbox bool
 	// Subjects are the IDs that the command names. It does not tell the user that these jobs are held.
 	Subjects []string
+
+	hasPassedOn bool // see PassOn
 }
 
 // New returns a Connector that writes its messages to streams.
@@ -177,10 +179,7 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 	}
 	tellOfSandbox(f.io, c) // a command that needs a lacking kind reports that itself
 	conn, err := dialOr(ctx, c.Addrs(), func() {
-		// Other commands in this folder can be using the farm now.
-		if err := c.WaitUnused(ctx); err != nil && ctx.Err() == nil {
-			f.io.Message("%v", err)
-		}
+		f.awaitUsers(ctx, c)
 		if err := c.Stop(); err != nil {
 			f.io.Message("stop the local farm: %v", err)
 		}

@@ -94,8 +94,24 @@ func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 	}
 }
 
-// ContinueHeld lets a job run if it is held. A command calls it before it waits for the job.
+// ContinueHeld lets a job run if it is held, and likewise the jobs of its pipeline that it waits for. A command calls it before it
+// waits for the job.
 func (f *Connector) ContinueHeld(ctx context.Context, client *tasks.Client, j *tasks.Job) error {
+	if j.IsStage() && j.Finished.IsZero() {
+		inspected, err := client.InspectJob(ctx, j.ID)
+		if err != nil {
+			return err
+		}
+		for _, stage := range StagesBefore(inspected) {
+			if err := f.continueOne(ctx, client, stage); err != nil {
+				return err
+			}
+		}
+	}
+	return f.continueOne(ctx, client, j)
+}
+
+func (f *Connector) continueOne(ctx context.Context, client *tasks.Client, j *tasks.Job) error {
 	if j.Attendance != tasks.Held {
 		return nil
 	}
@@ -131,7 +147,7 @@ func (f *Connector) ContinueAllHeld(ctx context.Context, client *tasks.Client) e
 		case listErr != nil:
 			return listErr
 		case later == "":
-			err = errors.Join(err, f.ContinueHeld(ctx, client, j))
+			err = errors.Join(err, f.continueOne(ctx, client, j))
 		case j.Attendance == tasks.Held:
 			f.io.Message("job %s does not continue by itself, because it could overwrite the files of the later job %s", j.ID, later)
 			f.tellOfHeld([]*tasks.Job{j})

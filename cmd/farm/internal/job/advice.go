@@ -32,7 +32,12 @@ func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o 
 
 // adviseAfter gives the advice at the end of the command, whatever the outcome of its job.
 func (a *actions) adviseAfter(ctx context.Context, conn *connect.Connection, o *jobOptions, run *tasks.MapRun, results *resultFile) {
-	if submitted, _ := run.Progress(); o.Reuse && submitted > 0 && ctx.Err() == nil {
+	isStage := len(o.earlierJobs()) > 0
+	switch submitted, _ := run.Progress(); {
+	case submitted == 0 || ctx.Err() != nil:
+	case isStage && !o.detach:
+		a.tellOfPipeline(ctx, conn, run.ID)
+	case o.Reuse && !isStage && !o.isFollowed: // a stage knows what it reuses only when the earlier results are there
 		a.tellOfReuse(ctx, conn, run.ID)
 	}
 	for _, doubt := range run.Doubts() {
@@ -48,6 +53,10 @@ func (a *actions) adviseAfter(ctx context.Context, conn *connect.Connection, o *
 // adviseSubmitted tells the user how to follow a detached job, and how the job handles failures and created files.
 func (a *actions) adviseSubmitted(ctx context.Context, conn *connect.Connection, o *jobOptions, run *tasks.MapRun, job *tasks.Job) {
 	submitted, _ := run.Progress()
+	if o.isFollowed { // the last command of the pipe reports on all jobs
+		a.io.Message("submitted job %s with %d %s", job.ID, submitted, present.Noun(int(submitted), "input"))
+		return
+	}
 	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
 		submitted, present.Noun(int(submitted), "input"), job.Total, present.Noun(int(job.Total), "task"), job.ID)
 	a.tellFailureLimit(job)
@@ -84,6 +93,7 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 // adviseEarlyEnd tells the user whether the job still runs after an error of its map, and how to continue the job.
 func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, run *tasks.MapRun, err error) {
 	switch submitted, _ := run.Progress(); {
+	case ctx.Err() != nil && a.adviseEndOfStage(ctx, conn, run.ID):
 	case detached(ctx):
 		a.tellDetached(ctx, conn, run.ID)
 	case errors.Is(context.Cause(ctx), syscall.EPIPE):

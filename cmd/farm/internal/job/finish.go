@@ -24,13 +24,14 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	bar.End()
 	if errors.Is(err, tasks.ErrStopped) {
 		a.io.Message(`the job took no further inputs; "farm job failures %s" lists the failed ones`, run.ID)
-		if !o.json {
+		if !o.json && !a.farm.IsFollowed() {
 			fmt.Fprintln(a.io.Out, run.ID)
 		}
 	}
 	if err != nil {
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
+	o.isFollowed = a.farm.IsFollowed()
 	a.adviseSubmitted(ctx, conn, o, run, job)
 	if o.json {
 		return a.io.PrintJSON(view.Job(job))
@@ -56,7 +57,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	}
 	if err != nil {
 		bar.End()
-		if input, ok := errors.AsType[*tasks.InputError](err); ok && len(input.Input) > 0 {
+		if input, ok := errors.AsType[*tasks.InputError](err); ok && errors.Is(input, tasks.ErrSkipped) {
+			err = skippedError(ctx, conn, run.ID, input.Position)
+		} else if ok && len(input.Input) > 0 {
 			a.adviseFailedInput(ctx, conn, o, run.ID, input)
 			if o.display.failure != nil { // it has shown the error
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
@@ -85,7 +88,8 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 		if o.outDir != "" && !o.KeepFailedFiles {
 			a.io.Message("a failed run keeps its files only with --keep-failed-files")
 		}
-		return results.failedInputsError(run.ID, failed, !o.Here && (o.InputFiles != nil || len(o.Shared) > 0))
+		hasFiles := !o.Here && (o.InputFiles != nil || len(o.Shared) > 0)
+		return a.withFirstCause(ctx, conn, run.ID, results, results.failedInputsError(run.ID, failed, hasFiles))
 	}
 	if o.FoldCall == "" || results.side.failedJoined > 0 { // the value of the fold would be incomplete
 		return nil

@@ -28,15 +28,19 @@ func (a *actions) joinRunning(ctx context.Context, conn *connect.Connection, o *
 	if !o.Here || o.ID != "" {
 		return inputs, nil
 	}
-	ahead := lookahead.Of(inputs)
-	run := conn.Map(o.Map, ahead.Peek)
+	peek := inputs
+	if inputs != nil {
+		ahead := lookahead.Of(inputs)
+		peek, inputs = ahead.Peek, ahead.All
+	}
+	run := conn.Map(o.Map, peek)
 	o.newID = run.ID
 	err := run.Check(ctx)
 	if run.ID != o.newID {
 		o.ID = run.ID
 		a.io.Message("job %s with the same command and inputs is unfinished, so this command continues it", o.ID)
 	}
-	return ahead.All, err
+	return inputs, err
 }
 
 // warnOfOverwriting warns if a job with --here continues, and can overwrite the files of a later job.
@@ -67,6 +71,9 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 	s := work.Surroundings{Env: o.Env, Here: o.Here, Shell: o.Shell, Bash: o.Bash, OwnWorkers: conn.StartedFarm() && !o.hasFleet(), Slurm: o.slurm.Used, Reuse: o.Reuse,
 		OwnAllocation: o.ownAllocation, IsAwaited: !o.detach}
 	check := work.WarnOfVariables(a.io, o.Command, s)
+	if inputs == nil {
+		return nil
+	}
 	return func(yield func(json.RawMessage, error) bool) {
 		for input, err := range inputs {
 			check.Input(input)

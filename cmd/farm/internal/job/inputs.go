@@ -31,6 +31,9 @@ type inputs struct {
 	attached attachments
 	named    bool // a flag names the inputs, so they do not come from standard input by default
 	once     bool // instead of any others, the job has the one input null
+
+	fromFarm   bool // instead of any others, the job has the inputs that package tasks gives to a stage of a pipeline
+	stdinHasID bool // standard input has the ID of an earlier job
 }
 
 // flags returns the flags that name the inputs.
@@ -49,16 +52,28 @@ func (in *inputs) read(verb string, c *cli.Context) error {
 	if !in.named {
 		in.Paths = []string{records.Stdin}
 	}
-	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "rows", "no-quotes", "keep-spaces"} {
-		if c.IsSet(flag) && in.sweep.given() {
-			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, in.sweep.flag())
+	if in.sweep.given() {
+		if err := refuseDataFlags(verb, c, in.sweep.flag()); err != nil {
+			return err
 		}
 	}
 	return in.Configure(verb, cmdline.DataSettings(c))
 }
 
+// refuseDataFlags returns an error if a flag describes data files, although the inputs have another source.
+func refuseDataFlags(verb string, c *cli.Context, source string) error {
+	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "rows", "no-quotes", "keep-spaces"} {
+		if c.IsSet(flag) {
+			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, source)
+		}
+	}
+	return nil
+}
+
 // fromStdin reports whether inputs come from standard input.
-func (in *inputs) fromStdin() bool { return !in.once && slices.Contains(in.Paths, records.Stdin) }
+func (in *inputs) fromStdin() bool {
+	return !in.once && !in.fromFarm && slices.Contains(in.Paths, records.Stdin)
+}
 
 // open prepares the reading of the inputs. If they can be read twice, it first checks and counts them.
 func (in *inputs) open(ctx context.Context) (datafile.Inputs, error) {

@@ -87,7 +87,10 @@ func (a *actions) fitTypes(ctx context.Context, conn *connect.Connection, j *tas
 			return err
 		}
 	}
+	from, fromAll, _ := j.Earlier()
+	o.getsProducts = len(from)+len(fromAll) > 0
 	switch {
+	case o.getsProducts:
 	case j.Parameters != "":
 		o.parameters = strings.Split(j.Parameters, ",")
 	case o.signature != nil && o.signature.Params().Len() > 1: // other inputs stay lists, as they do in "farm map"
@@ -147,11 +150,17 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 			if errors.Is(input, tasks.ErrCancelled) {
 				end, all = "was cancelled", strings.Replace(all, "failed", "failed or cancelled", 1)
 			}
+			if errors.Is(input, tasks.ErrSkipped) {
+				end, all = "was skipped", strings.Replace(all, "failed", "failed or skipped", 1)
+			}
 			a.io.Message("the results end at %s, which %s; --max-failures -1 prints %s", text.Input(input.Position), end, all)
 			if o.outDir != "" {
 				work.TellSavedUntil(a.io, conn, o.outDir, id, input.Position)
 			}
 			a.noteJobEnd(ctx, conn, id)
+			if errors.Is(input, tasks.ErrSkipped) {
+				return skippedError(ctx, conn, id, input.Position)
+			}
 			if o.display.failure != nil {
 				o.display.failure(input)
 				return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
@@ -165,7 +174,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		a.tellStored(ctx, conn, id)
 	}
 	if failed > 0 {
-		err = results.failedInputsError(id, failed, o.hasFiles)
+		err = a.withFirstCause(ctx, conn, id, results, results.failedInputsError(id, failed, o.hasFiles))
 	}
 	return results.endError(id, err)
 }

@@ -11,7 +11,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/tables/records"
 	"farm/internal/work/finding"
 	"farm/tasks"
 )
@@ -19,7 +21,8 @@ import (
 // launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
 // and waits for the end. src is the cell of the job, or has only the name of its work. The caller has checked it.
 func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
-	return untilHangup(finding.AfterCheck(ctx), func(ctx context.Context) error { return a.runJob(ctx, o, src) })
+	ctx = records.WithSignature(finding.AfterCheck(ctx), o.signature)
+	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
 }
 
 // runJob has the steps of a job in their order. Messages that only advise the user are in advice.go.
@@ -44,7 +47,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	defer results.discard()
 	ctx = o.withOwnFiles(ctx, results.file)
 
-	conn, err := a.connectFor(ctx, o, src)
+	conn, err := a.connectFor(ctx, o, src, &in)
 	if err != nil {
 		return err
 	}
@@ -93,6 +96,9 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	if !o.detach && !errors.Is(err, tasks.ErrUnavailable) {
 		a.tellStored(ctx, conn, run.ID)
 	}
+	if o.isFollowed {
+		a.farm.PassOn(ctx, conn)
+	}
 	return results.endError(run.ID, err)
 }
 
@@ -119,8 +125,10 @@ func (o *jobOptions) mayEditInputs() bool {
 	return o.InputFiles != nil && outErr == nil && inErr == nil && os.SameFile(out, in)
 }
 
-// connectFor connects to the farm of a job, and makes the checks that need its namespaces.
-func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source) (*connect.Connection, error) {
+// connectFor connects to the farm of a job, and makes the checks that need its namespaces or its earlier jobs. It counts the
+// inputs that come from there.
+func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source, in *datafile.Inputs) (*connect.Connection, error) {
+	a.farm.Subjects = append(a.farm.Subjects, o.earlierJobs()...)
 	if !o.hasFleet() { // otherwise -j counts their slots too
 		a.farm.LeastSlots = o.Concurrency
 	}
@@ -136,6 +144,9 @@ func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source
 	}
 	if src.ImportsNamespaces() {
 		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")
+	}
+	if err == nil {
+		err = a.checkStage(ctx, conn, o, in)
 	}
 	if err == nil && o.check != nil {
 		err = o.check(ctx, conn)

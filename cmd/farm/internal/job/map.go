@@ -43,6 +43,9 @@ func (a *actions) mapCommand() *cli.Command {
 			"Folds: A fold combines all results into one value. Each result goes to FUNC in the namespace NS, exactly once and in the order of the inputs, and the " +
 			"command prints the value of the last call. Before that, farm runs FILE.go in NS, which sets its variables to " +
 			"their first values; --continue keeps the present ones.\n\n" +
+			"Pipelines: With --from JOB, FUNC gets the result of each input of an earlier job, as soon as that is ready; several --from give one " +
+			"argument each. --from-all JOB adds a slice of all results of a job. An input that has failed is skipped in all later stages. " +
+			"- is the ID that a command with --detach prints into a pipe (docs/pipelines.md).\n\n" +
 			"Failures: The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
 			"the output has null for each of them, and the exit code is 1. \"farm job failures\" lists them, and \"farm job retry\" " +
 			"runs them again. With --detach any number may fail, unless you set the flag.\n\n" +
@@ -114,6 +117,8 @@ func (o *mapOptions) validate() error {
 		return cmdline.UsageErrorf("map: --fold needs FILE.go, which declares the function %s", o.FoldCall)
 	case o.Chunk < 0 || o.Chunk > tasks.MaxChunk:
 		return cmdline.UsageErrorf("map: --chunk must be 1 to %d", tasks.MaxChunk)
+	case o.file == "-" && o.inputs.stdinHasID:
+		return cmdline.UsageErrorf("map: the program and the ID of a job cannot both come from standard input")
 	case o.file == "-" && o.inputs.fromStdin():
 		return cmdline.UsageErrorf("map: program and inputs cannot both come from standard input")
 	}
@@ -148,6 +153,11 @@ func (o *mapOptions) checkKind() error {
 
 // runMap carries out "farm map".
 func (a *actions) runMap(ctx context.Context, o *mapOptions) error {
+	release, err := a.followPipe(ctx, &o.jobOptions)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if o.inputs.Preview {
 		return a.previewMap(ctx, o)
 	}

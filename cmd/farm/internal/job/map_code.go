@@ -3,8 +3,10 @@ package job
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"go/types"
+	"iter"
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
@@ -22,6 +24,8 @@ import (
 // previewMap prints the first inputs of a map. If there is code, its function determines their type.
 func (a *actions) previewMap(ctx context.Context, o *mapOptions) error {
 	switch {
+	case o.inputs.fromFarm:
+		return a.previewStage(ctx, &o.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return datafile.Print(a.io, first) })
 	case o.file == "" || o.Call == "":
 	case work.IsFolder(o.file):
 		if _, err := a.readFolder(ctx, o); err != nil {

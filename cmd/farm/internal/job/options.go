@@ -51,6 +51,7 @@ type jobOptions struct {
 
 	ownAllocation bool
 	noSandbox     bool
+	isFollowed    bool // the job is submitted, and the next command of a pipe takes its ID
 	toldOfSharing bool // see warnOfSharedWorkers
 }
 
@@ -61,7 +62,7 @@ func (a *actions) newJobOptions(verb string) jobOptions {
 
 // flags returns the flags that fill o together with read. own are the further flags of the command.
 func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
-	return cmdline.ClientFlags(slices.Concat(own, o.inputs.flags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
+	return cmdline.ClientFlags(slices.Concat(own, o.inputs.flags(), o.stageFlags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
 		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: cmdline.Setter(o.setFold)},
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
@@ -76,7 +77,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "own-allocation", Usage: "with --slurm: give each attempt a Slurm job of its own, as sbatch does. Each input then waits in the queue of Slurm", Destination: &o.ownAllocation},
 		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "name the job `ID`, so that the same command continues it. farm refuses that ID with other code or inputs", Destination: &o.ID},
-		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
+		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later, and --from passes them to a further job", Destination: &o.detach},
 	}, o.slurm.Flags("run the inputs only in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'"), cmdline.OptionFlags(&o.Map))...)
 }
 
@@ -89,7 +90,10 @@ func (o *jobOptions) read(c *cli.Context) error {
 	}
 	o.StopAfter, o.Speculate = stopAfter(o.maxFailures), speculateValue(c)
 	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
-	return o.inputs.read(o.verb, c)
+	if err := o.inputs.read(o.verb, c); err != nil {
+		return err
+	}
+	return o.readStage(c)
 }
 
 // validate checks the common options without a farm.
@@ -128,8 +132,11 @@ func (o *jobOptions) kind() kinds.Name {
 	return kinds.Of("", o.Handler).Name
 }
 
-// openInputs opens and checks the inputs.
+// openInputs opens and checks the inputs. Their Lines are nil if they come from the farm.
 func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
+	if o.inputs.fromFarm {
+		return datafile.Inputs{}, nil
+	}
 	if t := o.inputs.Type; t != nil && t.Tuple {
 		o.parameters = t.Names()
 	}

@@ -23,6 +23,7 @@ type sideOutcomes struct {
 	conflicts    int      // files whose names belong to other ones
 	existing     int      // those of them whose names belong to files of the user
 	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
+	firstSkipped *uint64  // position of the first skipped input; can be nil
 	failedJoined int      // joined tasks that have failed or were cancelled
 }
 
@@ -55,6 +56,9 @@ func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
 	if r.display.stderr != nil && o.Stderr != "" {
 		_ = r.lines.flush() // the next write returns the error
 		r.display.stderr(o)
+	}
+	if o.Error != nil && r.side.firstSkipped == nil && errors.Is(o.Error, tasks.ErrSkipped) {
+		r.side.firstSkipped = new(o.Position)
 	}
 	r.side.hasFiles = r.side.hasFiles || o.CreatedBytes > 0
 	if o.Discarded != "" && !r.side.discarded && !r.wantsNoFiles {

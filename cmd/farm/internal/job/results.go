@@ -29,6 +29,7 @@ type outOptions struct {
 	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 
 	withInputs   bool
+	getsProducts bool       // the function gets the results of earlier jobs, so its parameters do not describe the inputs
 	parameters   []string   // names of the function's parameters, if it has several
 	rows         *wholeRows // nil unless the inputs of such a function can have further columns
 	outDir       string     // folder for the files that the inputs create; "" if they are not written
@@ -131,7 +132,10 @@ func (r *resultFile) openTable() (err error) {
 	var input *records.Schema
 	result := r.display.cellSchema
 	if r.signature != nil {
-		input, result = records.InputSchema(r.signature), records.ResultSchema(r.signature)
+		result = records.ResultSchema(r.signature)
+	}
+	if r.signature != nil && !r.getsProducts {
+		input = records.InputSchema(r.signature)
 	}
 	r.zeros, r.schema = records.NewZeros(r.format), result
 	if r.withInputs {

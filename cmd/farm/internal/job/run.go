@@ -50,6 +50,10 @@ func (a *actions) runCommand() *cli.Command {
 			"Each run has an empty folder of its own, with the files of --files, --attach and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create. " +
 			"With --here, each run works in the current folder instead, as with GNU parallel.\n\n" +
+			"Pipelines: With --from JOB, the command runs for each input of an earlier job. It reads that job's output on standard input, finds its " +
+			"created files in the folder, and gets no last argument. With --from-all JOB, it gets the outputs and files of all inputs. " +
+			"An input that has failed is skipped in all later stages. - is the ID that a command with --detach prints into a pipe (docs/pipelines.md):\n\n" +
+			"  farm run --detach --files 'raw/*.csv' -- ./clean {} |\n  farm run --detach --from - -- ./analyse |\n  farm run --from-all - -- ./total\n\n" +
 			"Failures: An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
 			"time limit unless --timeout sets one.\n\n" +
 			"Detaching and continuing: Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
@@ -122,6 +126,9 @@ func (o *runOptions) validate() (err error) {
 	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
+	if len(o.From) > 0 { // the command works on the earlier output
+		o.template.Close()
+	}
 	o.checkSpelling = shell.Line{Command: o.Command, Shell: o.Shell, Bash: o.Bash, Env: o.Env}.Checker(o.template)
 	return o.jobOptions.validate()
 }
@@ -131,6 +138,11 @@ func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
 	if err := a.chooseInputs(o); err != nil {
 		return err
 	}
+	release, err := a.followPipe(ctx, &o.jobOptions)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if o.inputs.Preview {
 		return a.previewRun(ctx, o)
 	}

@@ -28,9 +28,11 @@ func (a *actions) chooseInputs(o *runOptions) error {
 	in.Command, in.sweep.inPlace = command, o.Here
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
+	case in.fromFarm:
+		return nil
 	case !in.named && detect && !command.needsInput():
 		in.once = true
-		if mayHaveData(a.io) {
+		if mayHaveData(a.io) && !in.stdinHasID && !o.getsProducts {
 			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
 		}
 	case in.sweep.given():
@@ -66,11 +68,16 @@ func mayHaveData(streams *console.Streams) bool {
 
 // previewRun prints the command lines of the first inputs.
 func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
-	if o.Reuse && o.Here {
+	switch {
+	case o.Reuse && len(o.earlierJobs()) > 0:
+		a.io.Message("which inputs would run depends on the results of the earlier jobs")
+	case o.Reuse && o.Here:
 		return a.previewReuse(ctx, o)
-	}
-	if o.Reuse {
+	case o.Reuse:
 		a.io.Message("only a preview with --here can tell which inputs would run")
+	}
+	if o.inputs.fromFarm {
+		return a.previewStage(ctx, &o.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return a.printLines(o, first) })
 	}
 	return a.printLines(o, o.inputs.first(ctx))
 }
@@ -105,7 +112,7 @@ func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage
 	}
 	atInput := func(err error) error { return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err)) }
 	if _, err := o.template.Expand(input, position+1); err != nil {
-		if position > 0 && !o.inputs.sweep.given() {
+		if position > 0 && !o.inputs.sweep.given() && !o.inputs.fromFarm {
 			err = fmt.Errorf("%w; --rows unfit=skip leaves out such records", err)
 		}
 		return atInput(err)

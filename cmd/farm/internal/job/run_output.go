@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
 	"strings"
 
@@ -29,6 +30,10 @@ func (a *actions) commandDisplay(tag bool) display {
 		cellSchema: &records.Schema{Kind: records.String, Printed: true},
 		each:       func(r tasks.InputResult) { a.printStderr(r, tag) },
 		failure: func(e *tasks.InputError) {
+			if errors.Is(e, tasks.ErrSkipped) {
+				a.io.Message("%s was skipped: %s", describeFailed(e), e.Err.Message)
+				return
+			}
 			if len(e.Input) == 0 || string(e.Input) == "null" {
 				a.io.Message("task %s failed: %s", e.Task, e.Err.Message)
 				return

@@ -65,7 +65,7 @@ func (o *jobOptions) useOwnAllocations() {
 
 // tellOfSharing returns the inputs. When a job script gets its second input, it says once what the inputs do not have to themselves.
 func (a *actions) tellOfSharing(o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
-	if !o.slurm.Used || !o.Here || o.ownAllocation {
+	if !o.slurm.Used || !o.Here || o.ownAllocation || inputs == nil {
 		return inputs
 	}
 	tell := sync.OnceFunc(func() {

@@ -121,7 +121,7 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 	}
 	var bytes int64
 	var stored []int64
-	if m.Listed != nil && !m.Reuse { // a reused input needs no space
+	if m.Listed != nil && (!m.Reuse || m.Spec.IsStage()) { // a reused input needs no space, unless it must wait for that decision
 		stored = m.Listed.stored
 	}
 	switch job, err := m.farm.Job(ctx, m.ID); {

@@ -23,18 +23,21 @@ import (
 // unit_price fills the field UnitPrice, and "7" becomes the number 7. All stages pass on the original inputs. Only a
 // submission has the fitted ones too.
 
-// prepareFit finds the type of the inputs. Handlers and commands have none.
+// prepareFit finds the types of the function. Handlers and commands have none.
 func (m *Plan) prepareFit(ctx context.Context) error {
 	switch {
-	case m.Spec.Call == "" || finding.IsChecked(ctx):
+	case m.Spec.Call == "":
+	case finding.IsChecked(ctx):
+		m.signature = records.SignatureIn(ctx)
 	case m.Program != nil:
-		m.inputType = m.Program.InputType(ctx, m.Spec.Call)
+		m.signature = m.Program.Signature(ctx, m.Spec.Call)
 	case m.Kind.Has(kinds.Code) && m.Spec.Source != "":
 		answer, err := m.askAboutCode(ctx)
 		if err != nil {
 			return err
 		}
-		m.inputType, _ = records.DecodeType(answer.GetInputType()) // without a type, ReadInputs warns
+		m.signature.Inputs, _ = records.DecodeType(answer.GetInputType()) // without a type, ReadInputs warns
+		m.signature.Results, _ = records.DecodeType(answer.GetResultType())
 	}
 	return nil
 }
@@ -42,9 +45,11 @@ func (m *Plan) prepareFit(ctx context.Context) error {
 // ReadInputs begins to read and to fit the inputs. The feed has the original ones.
 func (m *Plan) ReadInputs(ctx context.Context) (_ *describe.Feed, stop func()) {
 	switch {
-	case m.inputType == nil && m.Spec.Call != "" && !finding.IsChecked(ctx):
+	case m.Spec.Call == "", m.Spec.GetsProducts(), finding.IsChecked(ctx): // no function gets them, or the caller has fitted them
+		return describe.NewFeed(ctx, m.Inputs)
+	case m.signature.Inputs == nil:
 		return describe.NewFeed(ctx, m.yieldUnchecked)
-	case m.inputType == nil, m.inputType.Kind == records.Any:
+	case m.signature.Inputs.Kind == records.Any:
 		return describe.NewFeed(ctx, m.Inputs)
 	}
 	return describe.NewFeed(ctx, m.yieldChecked)
@@ -69,7 +74,7 @@ func (m *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
 func (m *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
 	next, stop := pullValid(m.Inputs)
 	defer stop()
-	inputs := records.NewInputs(next, m.inputType, m.Spec.Strict)
+	inputs := records.NewInputs(next, m.signature.Inputs, m.Spec.Strict)
 	told := 0
 	for position := uint64(0); ; position++ {
 		fitted, original, err := inputs.Next()
@@ -141,7 +146,7 @@ func FitCall(ctx context.Context, p *cargo.Program, w *api.Work) {
 	if p == nil || w.IsMessage || !slices.ContainsFunc(inputs, records.MayNeedFit) {
 		return
 	}
-	t := p.InputType(ctx, w.Call)
+	t := p.Signature(ctx, w.Call).Inputs
 	if t == nil {
 		return
 	}

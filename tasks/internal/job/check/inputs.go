@@ -21,6 +21,9 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 	if err := m.checkRightToQueue(ctx); err != nil {
 		return nil, err
 	}
+	if err := m.findEarlier(ctx); err != nil {
+		return nil, err
+	}
 	warnings, err := m.checkCode(ctx)
 	if err != nil {
 		return nil, err
@@ -34,6 +37,9 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 			return nil, conn.Invalid(err)
 		}
 		m.setTemplate(ctx, t)
+	}
+	if err := m.checkStage(ctx); err != nil {
+		return nil, err
 	}
 	inputs, stop := m.ReadInputs(ctx)
 	defer stop()

@@ -31,12 +31,14 @@ type Plan struct {
 	*describe.Map
 	farm record.Farm
 
-	inputType     *records.Type // nil unless the map fits its inputs
-	fitted        fittedInputs  // the converted inputs that are not yet submitted
-	anyFitted     atomic.Bool   // fitted has had an entry
-	staysUnfitted atomic.Bool   // see MatchTask
+	signature     records.Signature
+	fitted        fittedInputs // the converted inputs that are not yet submitted
+	anyFitted     atomic.Bool  // fitted has had an entry
+	staysUnfitted atomic.Bool  // see MatchTask
 
 	commandLine lineMaker // nil without Template
+
+	earlier earlierJobs // of a stage of a pipeline
 
 	Source      string            // cell of the job, or of its fold
 	Template    *argv.Template    // of a command
@@ -57,6 +59,9 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	if _, err := m.checkCode(ctx); err != nil {
 		return nil, err
 	}
+	if err := m.checkStage(ctx); err != nil {
+		return nil, err
+	}
 	if err := m.checkSpace(ctx); err != nil {
 		return nil, err
 	}
@@ -67,6 +72,9 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 func Description(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
 	m := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
 	if err := m.checkOptions(); err != nil {
+		return nil, err
+	}
+	if err := m.findEarlier(ctx); err != nil {
 		return nil, err
 	}
 	if err := m.prepareFit(ctx); err != nil {
@@ -158,6 +166,7 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 func (m *Plan) JobSpec(attached cargo.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(m.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
+	spec.Signature = m.storedSignature()
 	if m.HasFold() {
 		spec.FoldArgs = m.Args
 	}

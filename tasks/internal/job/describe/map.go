@@ -24,7 +24,7 @@ const (
 // except for its Findings.
 type Map struct {
 	ID       string
-	Inputs   iter.Seq2[json.RawMessage, error]
+	Inputs   iter.Seq2[json.RawMessage, error] // can be nil for a stage of a pipeline
 	Kind     *kinds.Kind
 	Findings *Findings // shared by all descriptions of one tasks.MapRun
 

@@ -129,7 +129,10 @@ func (b *batcher) fillBatch(ctx context.Context, inputs *describe.Feed) error {
 }
 
 func (b *batcher) full() bool {
-	return len(b.batch) >= int(b.pace.batchSize.Load()) || b.batchBytes >= b.maxBytes || b.leftOver != nil
+	if len(b.batch) >= int(b.pace.batchSize.Load()) || b.batchBytes >= b.maxBytes || b.leftOver != nil {
+		return true
+	}
+	return b.pace.chunk == 0 && len(b.batch) > 0 && b.plan.WaitsApart(b.first+uint64(len(b.batch)))
 }
 
 func (b *batcher) extendBatch(input json.RawMessage) {

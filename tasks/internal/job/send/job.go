@@ -31,7 +31,7 @@ import (
 // input (record.TaskID). So the farm recognises a repeated submission, and a later map finds the tasks of an earlier one. The
 // client needs to store nothing.
 //
-// Call Open, and then either Stream or HandOver. Invariants:
+// Call Open, and then either Results or HandOver. Invariants:
 //
 //   - The job has its limits before any task of this map starts.
 //   - Each input is in exactly one task. Existing tasks keep their inputs, and a map with other inputs is a conflict.
@@ -230,13 +230,16 @@ func (j *Job) StopAfter() int { return cmp.Or(j.plan.StopAfter, int(j.opened.Sto
 
 // HandOver submits all inputs without a look at results, and seals the job.
 func (j *Job) HandOver(ctx context.Context, progress *Progress) (record.Job, error) {
-	b := j.newBatcher(progress)
+	return j.newBatcher(progress).handOver(ctx)
+}
+
+func (b *batcher) handOver(ctx context.Context) (record.Job, error) {
 	if _, err := b.pace.countSlots(ctx); err != nil {
 		return record.Job{}, err
 	}
 	var err error
-	if j.plan.Listed != nil {
-		err = b.sendWithFiles(ctx, func(*mapTask) { progress.completed.Add(1) })
+	if b.plan.Listed != nil {
+		err = b.sendWithFiles(ctx, func(*mapTask) { b.countAccepted(1) })
 	} else {
 		err = b.sendAll(ctx, newHanding(b))
 	}

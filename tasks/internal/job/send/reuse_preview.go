@@ -28,6 +28,9 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 	if !j.plan.Here || !j.plan.Reuse {
 		return nil, fmt.Errorf("%w: a preview needs Here and Reuse", conn.ErrInvalid)
 	}
+	if j.plan.Spec.IsStage() {
+		return nil, fmt.Errorf("%w: what a stage of a pipeline reuses depends on the results of its earlier jobs", conn.ErrInvalid)
+	}
 	if err := j.Arrive(ctx); errors.Is(err, conn.ErrConflict) {
 		j.folderDoubts = []string{"the job would stop: " + err.Error()}
 	} else if err != nil {

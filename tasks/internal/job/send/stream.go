@@ -34,8 +34,20 @@ type Stream struct {
 	finished bool
 }
 
-// Stream begins to submit the inputs. The caller must close the stream.
-func (j *Job) Stream(ctx context.Context, progress *Progress) (*Stream, error) {
+// Source has the tasks of a map that reads its results.
+type Source interface {
+	read.Tasks
+	// Finished reports whether the job is sealed, and Next has returned all its tasks.
+	Finished() bool
+	// Close stops the source, and waits for its goroutines. It leaves the job as it is.
+	Close()
+}
+
+// Results begins to submit the inputs. The caller must close the source.
+func (j *Job) Results(ctx context.Context, progress *Progress) (Source, error) {
+	if j.plan.Spec.IsStage() {
+		return j.handOverStage(ctx, progress)
+	}
 	b := j.newBatcher(progress)
 	if _, err := b.pace.countSlots(ctx); err != nil {
 		return nil, err
@@ -106,10 +118,10 @@ func (s *Stream) Next(ctx context.Context, first uint64) (read.Task, error) {
 	return t, err
 }
 
-// Finished reports whether the job is sealed, and Next has returned all its tasks.
+// Finished implements Source.
 func (s *Stream) Finished() bool { return s.finished }
 
-// Close stops the stream, and waits for its goroutines. It leaves the job as it is.
+// Close implements Source.
 func (s *Stream) Close() {
 	s.stop()
 	s.running.Wait()

@@ -58,7 +58,7 @@ func (s streaming) add(ctx context.Context) error {
 
 func (streaming) flush(context.Context) error { return nil }
 
-// handing is the outlet of a detached map. At most maxWindow of its submissions wait for answers. Each one takes a token from
+// handing is the outlet of a detached map, and of a stage of a pipeline. At most maxWindow of its submissions wait for answers. Each one takes a token from
 // the channel, and its answer puts a new one back: nil, or the error of the submission.
 type handing struct {
 	*batcher
@@ -87,7 +87,7 @@ func (h handing) add(ctx context.Context) error {
 	n := int64(len(h.batch))
 	_, err = h.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), false, func(_ *api.Reply, err error) {
 		if err == nil {
-			h.progress.completed.Add(n)
+			h.countAccepted(n)
 		}
 		if h.refusedAsStopped(err) {
 			err = nil // the job still needs the earlier submissions
@@ -100,6 +100,13 @@ func (h handing) add(ctx context.Context) error {
 	h.nextBatch()
 	h.pace.growBlindly(h.tasks)
 	return nil
+}
+
+// countAccepted adds inputs that the farm has accepted to the progress of a detached map.
+func (b *batcher) countAccepted(inputs int64) {
+	if b.plan.Detached {
+		b.progress.completed.Add(inputs)
+	}
 }
 
 // flush waits until the farm has accepted all tasks.

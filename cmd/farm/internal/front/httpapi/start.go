@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"iter"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -39,6 +40,9 @@ type JobStart struct {
 	KeepFiles       *bool    `json:"keep_files,omitempty" about:"whether farm keeps the files that the command creates. Without this member it keeps them within half of its space for files"`
 	KeepFailedFiles bool     `json:"keep_failed_files,omitempty" about:"like keep_files, but also for failed runs"`
 	Reuse           bool     `json:"reuse,omitempty" about:"whether an input gets the result of an earlier run with the same work"`
+
+	From    []string `json:"from,omitempty" about:"earlier jobs, instead of inputs: each of their inputs runs as soon as it has succeeded there, with its results and files. The field after names jobs that only have to succeed first"`
+	FromAll []string `json:"from_all,omitempty" about:"earlier jobs that must succeed first, and whose results and files each run gets together"`
 
 	Speculate *bool `json:"speculate,omitempty" about:"whether a slow input gets a second attempt on an idle worker, as with --speculate"`
 
@@ -105,7 +109,14 @@ func (c *call) receiveJob() (string, error) {
 	if spec.ID, err = c.chooseID(s.ID); err != nil {
 		return "", err
 	}
-	run := c.farm.Map(spec, inputs.compacted)
+	if spec.Call != "" { // a repeated request can run beside the first one, and must submit the same tasks
+		spec.Chunk = cmp.Or(spec.Chunk, min(max(c.countInputs(&spec, inputs)/tasksPerJob, 1), tasks.MaxChunk))
+	}
+	var sequence iter.Seq2[json.RawMessage, error] // a stage can do without
+	if inputs != nil {
+		sequence = inputs.compacted
+	}
+	run := c.farm.Map(spec, sequence)
 	if err := c.verify(run, &spec); err != nil {
 		return "", err
 	}
@@ -131,6 +142,18 @@ func (c *call) receiveJob() (string, error) {
 	return run.ID, err
 }
 
+// countInputs returns the number of a map's inputs.
+func (c *call) countInputs(spec *tasks.Map, own jsonList) int {
+	if len(spec.From) == 0 {
+		return own.len()
+	}
+	earlier, err := c.farm.JobHandle(spec.From[0]).Get(c.ctx)
+	if err != nil { // the map reports it
+		return 0
+	}
+	return int(earlier.Inputs)
+}
+
 // check refuses a request that would do nothing, or in which a field would have no effect. Package tasks checks the rest.
 func (s *JobStart) check() error {
 	switch {
@@ -138,8 +161,10 @@ func (s *JobStart) check() error {
 		return badRequest("the job has nothing to run: it needs call, handler or command")
 	case s.Call != "" && s.Source == "" && s.Handler == "" && len(s.Command) == 0:
 		return badRequest("the field call needs source, the program that declares the function")
-	case s.Inputs == nil && s.Files == nil:
-		return badRequest("the job has no inputs: it needs inputs or files")
+	case s.Inputs == nil && s.Files == nil && len(s.From)+len(s.FromAll)+len(s.After) == 0:
+		return badRequest("the job has no inputs: it needs inputs, files or from")
+	case len(s.From) > 0 && (s.Inputs != nil || s.Files != nil || s.Attach != nil):
+		return badRequest("the field from gives the job its inputs, so it cannot have inputs, files or attach")
 	case s.Files != nil && (s.Inputs != nil || s.Attach != nil):
 		return badRequest("the field files gives the job its inputs, so it cannot have inputs or attach")
 	case len(s.Files)+len(s.Attach) > 0 && len(s.Command) == 0:
@@ -164,6 +189,9 @@ func (s *JobStart) check() error {
 
 // isOnlyForTasks reports whether a field of taskopts.JSON is an option that no job can have.
 func isOnlyForTasks(field string) bool {
+	if field == "After" { // for a job, it names jobs
+		return false
+	}
 	return field == "UniqueWhile" || slices.ContainsFunc(taskopts.Table, func(row taskopts.Option) bool { return row.Name == field && row.NoMap })
 }
 
@@ -183,7 +211,9 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 	if err := s.check(); err != nil {
 		return m, nil, err
 	}
-	options, err := readOptions(&s.JSON)
+	ofTasks := s.JSON
+	ofTasks.After = nil
+	options, err := readOptions(&ofTasks)
 	if err != nil {
 		return m, nil, err
 	}
@@ -192,6 +222,7 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 	}
 	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
 		Engine: s.Engine, Strict: s.Strict, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
+		From: s.From, FromAll: s.FromAll, After: s.After,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.stopAfter(), Speculate: s.Speculate,
 		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue, IgnoreExported: true}
 	if s.KeepFiles != nil {
@@ -201,9 +232,6 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 	inputs = s.Inputs
 	if s.Files != nil {
 		inputs, _ = json.Marshal(s.Files) // texts always have JSON
-	}
-	if s.Call != "" { // a repeated request can run beside the first one, and must submit the same tasks
-		m.Chunk = cmp.Or(m.Chunk, min(max(inputs.len()/tasksPerJob, 1), tasks.MaxChunk))
 	}
 	switch {
 	case len(s.Command) == 0:

@@ -1,0 +1,214 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"farm/api"
+	"farm/internal/base/text/present"
+	"farm/internal/tables/records"
+	"farm/internal/work/kinds"
+	"farm/tasks/internal/conn"
+	"farm/tasks/internal/job/record"
+)
+
+// MaxEarlierJobs is scheduler.MaxEarlierJobs.
+const MaxEarlierJobs = 16
+
+// earlierJobs has the jobs that a stage of a pipeline names, as they were at its check.
+type earlierJobs struct {
+	from, fromAll, after []record.Job
+	cuts                 map[uint64]bool // see WaitsApart
+}
+
+// EarlierJobs returns all jobs that the map names.
+func (m *Plan) EarlierJobs() []record.Job {
+	return slices.Concat(m.earlier.from, m.earlier.fromAll, m.earlier.after)
+}
+
+// findEarlier reads the earlier jobs of a stage, and gives it its inputs if it has none of its own.
+func (m *Plan) findEarlier(ctx context.Context) (err error) {
+	s := m.Spec
+	switch n := len(s.From) + len(s.FromAll) + len(s.After); {
+	case n == 0 && m.Inputs == nil:
+		return fmt.Errorf("%w: the map has neither inputs nor earlier jobs", conn.ErrInvalid)
+	case n == 0:
+		return nil
+	case n > MaxEarlierJobs:
+		return fmt.Errorf("%w: it names %d earlier jobs, the limit is %d; let a further stage wait for some of them", conn.ErrLimit, n, MaxEarlierJobs)
+	case len(s.From) > 0 && m.Inputs != nil:
+		return fmt.Errorf("%w: a map with From has the inputs of job %s, so pass nil as its inputs", conn.ErrInvalid, s.From[0])
+	case len(s.FromAll) > 0 && m.Inputs != nil && len(m.Command) == 0:
+		return fmt.Errorf("%w: a function or handler gets the results of job %s in place of an input, so it can have no inputs of its own; "+
+			"take them from an earlier job too", conn.ErrInvalid, s.FromAll[0])
+	}
+	if err := m.farm.CheckPipelines(ctx); err != nil {
+		return err
+	}
+	e := &m.earlier
+	if e.from, err = m.readJobs(ctx, s.From); err != nil {
+		return err
+	}
+	if e.fromAll, err = m.readJobs(ctx, s.FromAll); err != nil {
+		return err
+	}
+	if e.after, err = m.readJobs(ctx, s.After); err != nil {
+		return err
+	}
+	own := *m.Map
+	m.Map = &own
+	switch {
+	case len(e.from) > 0:
+		m.Inputs = m.inputsOf(ctx, e.from[0], nil)
+	case m.Inputs == nil:
+		m.Inputs = oneRun
+	}
+	return nil
+}
+
+// readJobs returns earlier jobs. Each must have all its inputs.
+func (m *Plan) readJobs(ctx context.Context, ids []string) (jobs []record.Job, err error) {
+	for _, id := range ids {
+		if id == m.ID {
+			return nil, fmt.Errorf("%w: job %s cannot follow itself; give each stage an ID of its own", conn.ErrInvalid, id)
+		}
+		job, err := m.farm.Job(ctx, id)
+		switch {
+		case errors.Is(err, conn.ErrNotFound):
+			return nil, m.explainMissing(ctx, id)
+		case err != nil:
+			return nil, err
+		case job.Incomplete != "":
+			return nil, fmt.Errorf("no job can follow job %s yet: %w", id, record.Incomplete(job.Incomplete))
+		}
+		jobs = append(jobs, job)
+	}
+	return jobs, nil
+}
+
+// explainMissing returns the error for an ID that no job has.
+func (m *Plan) explainMissing(ctx context.Context, id string) error {
+	t, err := m.farm.TaskWithOptions(ctx, id)
+	switch {
+	case err != nil:
+		return fmt.Errorf(`%w: there is no earlier job %.200q; "farm job list" shows the jobs`, conn.ErrNotFound, id)
+	case t.Job != "":
+		return fmt.Errorf("%w: %s is a task, but a stage follows whole jobs; name its job %s", conn.ErrInvalid, id, t.Job)
+	}
+	return fmt.Errorf(`%w: %s is a task, but a stage follows jobs; start that work with "farm run" or "farm map", `+
+		`or wait for it first with "farm task wait %[2]s"`, conn.ErrInvalid, id)
+}
+
+// checkStage refuses a stage that cannot get what its earlier jobs produce.
+func (m *Plan) checkStage(ctx context.Context) error {
+	for _, job := range slices.Concat(m.earlier.from, m.earlier.fromAll) {
+		if err := m.checkFilesOf(job); err != nil {
+			return conn.Invalid(err)
+		}
+	}
+	for _, job := range m.earlier.fromAll {
+		if job.Spawned > 0 {
+			return fmt.Errorf("%w: other tasks have joined job %s, and a stage would lack their results; let that job's function return all results itself",
+				conn.ErrInvalid, job.Id)
+		}
+	}
+	if err := m.checkTypes(); err != nil {
+		return conn.Invalid(err)
+	}
+	return m.checkEarlierInputs(ctx)
+}
+
+// checkFilesOf returns an error if the stage would lack the files that an earlier job creates.
+func (m *Plan) checkFilesOf(job record.Job) error {
+	spec := job.GetSpec() // nil for cells
+	if !m.Kind.Has(kinds.Bundles) || !kinds.Of(spec.GetKind(), spec.GetHandler()).Has(kinds.KeptFiles) {
+		return nil
+	}
+	isHere := spec.Here != nil
+	mayDiscard := job.Finished == 0 || job.DiscardedFiles > 0 || job.MoreDiscarded
+	switch {
+	case m.Here && spec.KeepsFiles():
+		return fmt.Errorf("job %s keeps its files in the farm, where a stage with --here does not find them; give --here to both jobs or to neither. "+
+			"If the stage needs only the output, start the earlier job with --keep-files=false", job.Id)
+	case m.Here:
+	case isHere:
+		return fmt.Errorf("job %s runs with --here, so its files stay in %s, where a stage in private folders does not find them; "+
+			"give --here to both jobs or to neither", job.Id, spec.Here.GetFolder().GetPath())
+	case !spec.KeepsFiles() && mayDiscard:
+		return fmt.Errorf("job %s discards the files that it creates, so the stage would lack them; run that job again with --keep-files", job.Id)
+	}
+	return nil
+}
+
+// product is one argument of the function of a stage.
+type product struct {
+	job string
+	typ *records.Type // nil if it is not known
+}
+
+// products returns the arguments of the function of a stage.
+func (m *Plan) products() (list []product) {
+	for _, job := range m.earlier.from {
+		t, _ := records.DecodeType(job.Signature.GetResults()) // commands and handlers have no type
+		list = append(list, product{job.Id, t})
+	}
+	for _, job := range m.earlier.fromAll {
+		t, _ := records.DecodeType(job.Signature.GetResults())
+		list = append(list, product{job.Id, records.ListOf(t)})
+	}
+	return list
+}
+
+// checkTypes returns an error if the results of the earlier jobs do not fit the parameters of the function. Workers check
+// each value too, which covers the types that are not known here.
+func (m *Plan) checkTypes() error {
+	products, inputs := m.products(), m.signature.Inputs
+	if len(products) == 0 || inputs == nil {
+		return nil
+	}
+	parameters := inputs.ParameterTypes()
+	switch {
+	case len(parameters) == 0: // it can read files
+		return nil
+	case len(m.earlier.from) == 1 && len(products) == 1 && len(parameters) > 1: // one result can have all arguments
+		parameters = []*records.Type{inputs}
+	case len(products) > 1 && len(parameters) == 1 && inputs.Kind == records.List: // one list can take them all
+		parameters = slices.Repeat([]*records.Type{inputs.Elem}, len(products))
+	case len(parameters) == 1 && inputs.Kind == records.Any:
+		return nil
+	}
+	if len(parameters) != len(products) {
+		return fmt.Errorf("%s has %d %s, but gets %d %s: the result of each job that it follows item by item, and then a slice for each "+
+			"job whose results it takes together", m.Spec.Call, len(parameters), present.Noun(len(parameters), "parameter"), len(products), present.Noun(len(products), "argument"))
+	}
+	for i, p := range products {
+		if p.typ == nil {
+			continue
+		}
+		if err := records.CheckFit(p.typ, parameters[i]); err != nil {
+			return fmt.Errorf("the results of job %s do not fit %s: %w. Let %[2]s take %[4]s", p.job, m.Spec.Call, err, p.typ.Name)
+		}
+	}
+	return nil
+}
+
+// maxStoredType is the greatest size of the type of its results that a job keeps. Each answer about the job has that type.
+const maxStoredType = 32 << 10
+
+// storedSignature returns what later stages need to know about the function, or nil.
+func (m *Plan) storedSignature() *api.JobSignature {
+	inputs, results := m.signature.Inputs, m.signature.Results
+	if inputs == nil || results == nil {
+		return nil
+	}
+	stored := &api.JobSignature{}
+	if encoded := results.Encode(); len(encoded) <= maxStoredType {
+		stored.Results = encoded
+	}
+	if inputs.Tuple && !m.Spec.GetsProducts() {
+		stored.Parameters = inputs.Names()
+	}
+	return stored
+}

@@ -1,0 +1,76 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"farm/tasks/internal/job/check"
+)
+
+// Inputs yields the inputs of the map. Those of a map with From come from its first earlier job. An error is the last element.
+//
+// It serves farm's own tools, and other programs do not need it.
+func (r *MapRun) Inputs(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+	inputs, err := check.Inputs(ctx, r.c.farm, r.describe())
+	if err != nil {
+		return func(yield func(json.RawMessage, error) bool) { yield(nil, exported(err)) }
+	}
+	return inputs
+}
+
+// FirstCause returns the reason why a stage of a pipeline has skipped the input at a position: the first job in which
+// something went wrong, and the input that has failed or was cancelled there. cause is nil if that job has ended without a
+// success for another reason. The error is ErrNotFound if the earlier jobs have no failure any more, as after a retry.
+func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string, cause *InputError, err error) {
+	stage, err := h.Get(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	from, fromAll, after := stage.Earlier()
+	for i, id := range slices.Concat(from, fromAll, after) {
+		earlier, isWhole := h.c.JobHandle(id), i >= len(from)
+		cause, err := earlier.firstFailure(ctx, func(e *InputError) bool {
+			return isWhole || (e.Position == position && !e.Fold && !e.Joined)
+		})
+		switch {
+		case err != nil:
+			return "", nil, err
+		case cause != nil && errors.Is(cause, ErrSkipped):
+			return earlier.FirstCause(ctx, cause.Position)
+		case cause != nil:
+			return id, cause, nil
+		case isWhole:
+			if j, err := earlier.Get(ctx); err != nil || (!j.Finished.IsZero() && j.State != "succeeded") {
+				return id, nil, err
+			}
+		}
+	}
+	return "", nil, fmt.Errorf("%w: no earlier job of job %s has a failure", ErrNotFound, h.ID)
+}
+
+// firstFailure returns the wanted failure that explains most, or nil. An input that has failed by itself comes before a
+// skipped one, and that before a cancelled one, because one failure can cancel the rest of its job.
+func (h *JobHandle) firstFailure(ctx context.Context, wanted func(*InputError) bool) (first *InputError, err error) {
+	rank := func(e *InputError) []uint64 {
+		switch {
+		case errors.Is(e, ErrCancelled):
+			return []uint64{2, e.Position}
+		case errors.Is(e, ErrSkipped):
+			return []uint64{1, e.Position}
+		}
+		return []uint64{0, e.Position}
+	}
+	for e, err := range h.Failures(ctx) {
+		if err != nil && first == nil {
+			return nil, err
+		}
+		if err == nil && wanted(e) && (first == nil || slices.Compare(rank(e), rank(first)) < 0) {
+			first = e
+		}
+	}
+	return first, nil
+}
