@@ -165,7 +165,7 @@ func (a *actions) jobShowCommand() *cli.Command {
 				if j.Waiting.Tasks > 0 || j.Waiting.Text != "" && j.Incomplete == "" { // the line "incomplete" explains a wait for inputs
 					a.io.Message("%s", j.WaitText())
 				}
-				for _, earlier := range earlierStages(j) {
+				for _, earlier := range connect.StagesBefore(j) {
 					if earlier.Waiting.Stuck {
 						a.io.Message("%s", earlier.WaitText())
 					}
@@ -177,14 +177,11 @@ func (a *actions) jobShowCommand() *cli.Command {
 
 // firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled or skipped.
 func firstFailure(ctx context.Context, conn *connect.Connection, j *tasks.Job) string {
-	if j.Skipped > 0 {
-		if f := failedInput(ctx, conn, j); f != nil {
-			return f.Task
-		}
+	if j.FirstError == "" || j.FailedTasks() == 0 {
 		return ""
 	}
-	if j.FirstError == "" || j.Cancelled+j.FoldCancelled > 0 && j.FailedTasks() == 0 {
-		return ""
+	if j.Skipped > 0 {
+		return cmp.Or(firstInputError(ctx, conn, j.ID, isOwnFailure), &tasks.InputError{}).Task
 	}
 	if i, err := conn.Get(ctx, j.FirstError); err == nil && i.State == tasks.Cancelled {
 		return ""
@@ -360,7 +357,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if j.Skipped > 0 {
 		counts += fmt.Sprintf(", %d %s skipped", j.Skipped, present.Noun(int(j.Skipped), "input"))
 	}
-	if j.Incomplete == "" {
+	if j.Incomplete == "" && j.Skipped == 0 { // otherwise the first cause has the way on
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
 	}
 	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)
@@ -374,15 +371,28 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 	}
-	if j.Skipped > 0 {
-		a.tellFirstCause(ctx, conn, j.ID)
-	} else if j.FirstError != "" {
-		if i, e := conn.Get(ctx, j.FirstError); e == nil && i.Error != nil {
-			a.io.Message("task %s:", i.ID)
-			work.PrintFailure(a.io, work.Source{Name: "program"}, i.Error, "  ")
-		}
+	if j.Skipped == 0 {
+		a.tellFailure(ctx, conn, j.FirstError)
+		return err
 	}
-	return err
+	a.tellFailure(ctx, conn, firstFailure(ctx, conn, j))
+	skipped := firstInputError(ctx, conn, j.ID, isSkip)
+	if skipped == nil { // a retry has begun meanwhile
+		return err
+	}
+	a.io.Message("%v", err)
+	return skippedError(ctx, conn, j.ID, skipped.Position)
+}
+
+// tellFailure prints the error of a task, unless its ID is empty.
+func (a *actions) tellFailure(ctx context.Context, conn *connect.Connection, task string) {
+	if task == "" {
+		return
+	}
+	if i, err := conn.Get(ctx, task); err == nil && i.Error != nil {
+		a.io.Message("task %s:", i.ID)
+		work.PrintFailure(a.io, work.Source{Name: "program"}, i.Error, "  ")
+	}
 }
 
 // maxShortText is the largest number of bytes that a table shows of an input or error.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"strings"
 
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
@@ -58,8 +59,11 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 			if failed <= maxReportedInputs {
 				r.report(o)
 			}
-			if errors.Is(o.Err(), tasks.ErrCancelled) {
+			switch {
+			case errors.Is(o.Err(), tasks.ErrCancelled):
 				r.cancelled++
+			case isSkip(o.Err()):
+				r.skipped++
 			}
 		}
 		if err := r.add(o); err != nil {
@@ -81,6 +85,8 @@ func (r *resultFile) report(o tasks.InputResult) {
 		r.display.failure(failure)
 	case errors.Is(failure, tasks.ErrCancelled):
 		r.io.Message("input %d was cancelled; its value is %s", failure.Position, shortenText(string(failure.Input)))
+	case isSkip(failure):
+		r.io.Message("%s was skipped: %s", describeFailed(failure), failure.Err.Message)
 	default:
 		r.io.Message("%v; its value is %s", failure, shortenText(string(failure.Input)))
 	}
@@ -139,9 +145,19 @@ func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
 	if r.cancelled == n {
 		return fmt.Errorf("%s cancelled: \"farm job retry %s\" continues the job", count(n), job)
 	}
-	what, files := count(n-r.cancelled)+" failed", ""
-	if r.cancelled > 0 {
-		what += ", " + count(r.cancelled) + " cancelled"
+	var counts []string
+	add := func(n int, end string) {
+		if n > 0 {
+			counts = append(counts, count(n)+" "+end)
+		}
+	}
+	failed := n - r.cancelled - r.skipped
+	add(failed, "failed")
+	add(r.skipped, "skipped")
+	add(r.cancelled, "cancelled")
+	what, files := strings.Join(counts, ", "), ""
+	if failed == 0 { // the first cause has the way on
+		return fmt.Errorf("%s: \"farm job failures %s\" has the list", what, job)
 	}
 	if hasFiles {
 		files = ", with the stored copies of any files; a repaired file needs a new job, which --reuse limits to the changed inputs"

@@ -4,35 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
 	"farm/cmd/farm/internal/front/view"
-	"farm/cmd/farm/internal/work"
-	"farm/internal/base/text"
 	"farm/tasks"
 )
-
-// earlierStages returns the jobs that a job waits for, directly or through others, the earliest first. The job must come from InspectJob.
-func earlierStages(j *tasks.Job) (earlier []*tasks.Job) {
-	needed := map[string]bool{j.ID: true}
-	for _, stage := range slices.Backward(j.Stages()) {
-		if !needed[stage.ID] {
-			continue
-		}
-		for _, id := range slices.Concat(stage.Earlier()) {
-			needed[id] = true
-		}
-		if stage.ID != j.ID {
-			earlier = append(earlier, stage)
-		}
-	}
-	slices.Reverse(earlier)
-	return earlier
-}
 
 // stageSummary describes the place of a job in its pipeline, for a list of jobs. It returns "" if the job has no earlier jobs.
 func stageSummary(j *tasks.Job) string {
@@ -56,7 +35,7 @@ func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Pro
 		if j == nil || !j.IsStage() {
 			return []string{line()}
 		}
-		return stageLines(earlierStages(j), j.ID, line())
+		return stageLines(connect.StagesBefore(j), j.ID, line())
 	})
 }
 
@@ -126,34 +105,16 @@ func (n *stageNotes) due(stages []*tasks.Job, now time.Time) bool {
 	return true
 }
 
-// failedInput returns an input of a job that has failed by itself, or nil.
-func failedInput(ctx context.Context, conn *connect.Connection, j *tasks.Job) *tasks.InputError {
-	if j.FailedTasks() == 0 {
-		return nil
-	}
-	for f, err := range conn.JobHandle(j.ID).Failures(ctx) {
-		if err == nil && !errors.Is(f, tasks.ErrSkipped) && !errors.Is(f, tasks.ErrCancelled) {
+// firstInputError returns the first input without a result that matches, or nil.
+func firstInputError(ctx context.Context, conn *connect.Connection, job string, matches func(error) bool) *tasks.InputError {
+	for f, err := range conn.JobHandle(job).Failures(ctx) {
+		if err == nil && matches(f) {
 			return f
 		}
 	}
 	return nil
 }
 
-// tellFirstCause describes the earliest failure in the pipeline that ends with a job.
-func (a *actions) tellFirstCause(ctx context.Context, conn *connect.Connection, id string) {
-	j, err := conn.InspectJob(ctx, id)
-	if err != nil { // the note is only an addition
-		return
-	}
-	stages := append(earlierStages(j), j)
-	for _, stage := range stages {
-		if f := failedInput(ctx, conn, stage); f != nil {
-			a.io.Message("%s of job %s, %s, failed in task %s:", text.Input(f.Position), stage.ID, shortenText(string(f.Input)), f.Task)
-			work.PrintFailure(a.io, work.Source{Name: "program"}, f.Err, "  ")
-			return
-		}
-	}
-	if i := slices.IndexFunc(stages, func(j *tasks.Job) bool { return j.State == "cancelled" }); i >= 0 {
-		a.io.Message("job %s was cancelled", stages[i].ID)
-	}
-}
+func isSkip(err error) bool { return errors.Is(err, tasks.ErrSkipped) }
+
+func isOwnFailure(err error) bool { return !isSkip(err) && !errors.Is(err, tasks.ErrCancelled) }

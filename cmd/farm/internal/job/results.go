@@ -81,6 +81,7 @@ type resultFile struct {
 	missedFile    bool               // an input has failed for lack of a file
 	firstFailure  *tasks.InputResult // nil unless an input has failed
 	cancelled     int                // inputs without a result that were cancelled, and have not failed
+	skipped       int                // the same for skipped inputs
 	empty, filled int                // numbers of the results that are {}, and of the others except null and ""
 }
 

@@ -49,7 +49,7 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 				awaitSlurm(&j.Waiting, a.fleet.PendingReason())
 			}
 			w.last.Store(j)
-			stages := append(earlierStages(j), j)
+			stages := append(connect.StagesBefore(j), j)
 			if len(stages) > 1 && !a.io.CanReplaceLine() && plain.due(stages, time.Now()) {
 				a.io.Message("%s", console.Visible(plain.told))
 			}
