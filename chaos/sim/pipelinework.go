@@ -21,7 +21,8 @@ func stageResult(code string, position uint64, products []string) string {
 func (k *worker) startInStage(x *execution) {
 	x.ofStage = &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: x.Assign.Epoch, Ending: api.Ending_SUCCESS, Outcome: outcome("void"), Done: 1}
 	t := k.w.checker.state.Task(x.Task)
-	if t != nil && t.LiveAttempt(x.Number) != nil && !x.Assign.Fold {
+	mayCount := t != nil && !t.State.Final() && t.Attempt == x.Number // a lost attempt can continue
+	if mayCount && !x.Assign.Fold {
 		k.runBatch(x, t)
 	}
 	k.after(k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task), func() { k.finish(x) })
