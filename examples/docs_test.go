@@ -173,6 +173,8 @@ var needsOfPages = map[string]string{
 	"programs.md":  allows + "program",
 	"commands.md":  runsCommands,
 	"jobs.md":      runsCommands,
+	"pipelines.md": runsCommands,
+	"workflows.md": runsCommands,
 	"faq.md":       runsCommands,
 	"parallel.md":  runsCommands,
 	"workers.md":   runsCommands + " && command -v python3",
@@ -266,7 +268,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
 		"workers", "handlers", "incidents", "steps", "faq", "troubleshooting",
-		"messages", "types", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
+		"messages", "types", "pipelines", "coming-from/workflows", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
 	t.Run("http", func(t *testing.T) {

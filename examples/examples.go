@@ -10,6 +10,7 @@ import "embed"
 //go:embed pi/pi.go pi/seeds.jsonl
 //go:embed namespaces/run.sh
 //go:embed loganalysis/loganalysis.go loganalysis/generate.awk loganalysis/run.sh
+//go:embed weather/clean weather/analyse weather/total weather/run.sh weather/raw
 //go:embed etl/etl.go etl/orders.csv etl/run.sh
 //go:embed crawler-sim/crawler.go crawler-sim/start.jsonl
 //go:embed regression/run.sh
@@ -32,6 +33,7 @@ var All = []Example{
 	{"pi", "many independent calculations, with a fold", "farm map --call Samples --fold pi:Add --in seeds.jsonl pi.go"},
 	{"namespaces", "code and variables in four namespaces at once", "sh run.sh"},
 	{"loganalysis", "a log file with damaged lines", "sh run.sh"},
+	{"weather", "a pipeline of three scripts", "sh run.sh"},
 	{"etl", "steps that depend on each other, a failure, a retry", "sh run.sh"},
 	{"crawler-sim", "a job that grows while it runs", "farm map --call Start --fold index:Add --in start.jsonl crawler.go"},
 	{"regression", "matrices of gonum in a namespace", "sh run.sh"},

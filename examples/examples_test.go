@@ -24,7 +24,7 @@ var answers = []string{"broken.png: failed: broken.png is not a PNG picture", "w
 // answersOfPrograms is like answers for the examples that need a kernel with a sandbox. The lengths of
 // the cycles follow from the equations of Lotka and Volterra.
 var answersOfPrograms = []string{" 100 0.1,63\n", " 100 0.2,45\n", "drew 20 pictures", "wrote 20 files", "\nthumbs/photos/album1/005.small.jpg\n",
-	"centre near 9.0", `stencil2: "[86.6 73.7 61.7 `}
+	"lima     3 days  23.0\nall      9 days  15.0\n", "centre near 9.0", `stencil2: "[86.6 73.7 61.7 `}
 
 func TestExamples(t *testing.T) {
 	tier.Nightly(t)

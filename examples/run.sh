@@ -69,6 +69,10 @@ kill "$worker"
 wait "$worker"
 echo "== loganalysis"
 sh "$here/loganalysis/run.sh"
+if "$FARM" worker list -o '{{.allows}}' | grep -q command; then
+	echo "== weather"
+	sh "$here/weather/run.sh"
+fi
 echo "== etl"
 sh "$here/etl/run.sh"
 echo "== heat"

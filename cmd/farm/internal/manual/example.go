@@ -96,7 +96,11 @@ func writeNewFile(file string, content []byte) error {
 	if err := os.MkdirAll(path.Dir(file), 0o777); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	mode := fs.FileMode(0o666)
+	if bytes.HasPrefix(content, []byte("#!")) { // embedded files have no mode
+		mode = 0o777
+	}
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
