@@ -132,16 +132,19 @@ func newInputError(f *api.Failure) *InputError {
 type RetryOptions struct {
 	CPUs   int
 	Memory int64 // bytes
+	// LeastTimeout is the new timeout of the inputs that have a lower one.
+	LeastTimeout time.Duration
 	// Number makes the call repeatable. Set it to Job.Retries + 1, as the job was before the first call. A repetition then only
 	// completes that retry, even if the inputs have failed again.
 	Number uint64
 }
 
 // RetryJobWithTimeout is JobHandle.Retry with other resources, for example for inputs that ran out of
-// memory. It also replaces the timeout of the retried inputs, unless the new one is 0.
+// memory. It also replaces the timeout of the retried inputs, unless the new one is 0. In a pipeline, the new limits
+// apply to the job and its earlier jobs.
 func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOptions, timeout time.Duration) (*Job, error) {
-	if timeout != 0 {
-		if err := (&taskopts.Values{Timeout: timeout}).Check(); err != nil {
+	if limit := cmp.Or(timeout, o.LeastTimeout); limit != 0 {
+		if err := (&taskopts.Values{Timeout: limit}).Check(); err != nil {
 			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
 		}
 	}
@@ -157,7 +160,7 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 	if err := send.CheckRetry(ctx, c.farm, job); err != nil {
 		return nil, err
 	}
-	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, Round: o.Number}
+	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, LeastTimeout: o.LeastTimeout, Round: o.Number}
 	retried, err := jobOrError(c.farm.RetryJob(ctx, job, false, retry))
 	repeated := o.Number != 0 && o.Number <= job.Retries
 	if err != nil || repeated || job.Failed+job.FoldFailed == 0 {

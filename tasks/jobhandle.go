@@ -132,6 +132,7 @@ func (h *JobHandle) Cancel(ctx context.Context) (*Job, error) {
 // Retry retries the failed and cancelled inputs of a job, each failed one in its own task, and
 // folds the new results. Existing results stay, and are not folded again. Retry returns the running
 // job, or an unchanged one if nothing had failed. Each input continues from its checkpoint.
+// For a job in a pipeline, Retry retries all stages, the earliest first; see Job.Stages.
 // If farm no longer keeps some of the failed tasks, Retry retries the others, and returns the job with ErrNotFound.
 //
 // It returns ErrConflict while the job's tasks are being cancelled. If the job lacks the end of its

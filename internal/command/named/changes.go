@@ -16,6 +16,7 @@ import (
 //   - The command's own products, and the logs of farm.
 //   - The scripts of other commands.
 //   - In a pipeline, the inputs of the earlier stages and the products of the later ones. A stage is later if it names a product.
+//     pipeline.go has the rule for the jobs that name their earlier jobs.
 //
 // A new file is no change, unless the line names its folder, and that folder is too large to follow.
 //
@@ -35,7 +36,7 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	if origin == job.Id {
 		first = holder
 	}
-	j := judge{Visit: v, checked: cmp.Or(holder.Checked, first.Start, job.Created), ended: holder.End}
+	j := judge{Visit: v, stages: v.pipeline(), checked: cmp.Or(holder.Checked, first.Start, job.Created), ended: holder.End}
 	j.began = cmp.Or(first.Resumed, first.Start, j.checked)
 	for name, e := range v.ledger.Files {
 		if e.Changed > j.checked && j.isChange(name, e) {
@@ -51,6 +52,7 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 // judge applies the rule to some results.
 type judge struct {
 	*Visit
+	stages  pipeline
 	began   int64 // start of the job that has computed them
 	checked int64 // the last time at which they were up to date
 	ended   int64 // no input has run after this time
@@ -63,6 +65,8 @@ func (j *judge) isChange(name string, e *entry) bool {
 	mayBeInput := e.existedAt(j.began) || (e.Stamp != 0 && patterns(j.ledger.Steps[own].Wide).match(name))
 	switch {
 	case !isInView, !mayBeInput, isOwnOutput, e.Log, j.ignored.match(name), e.isUnchanged(j.checked, j.ended):
+		return false
+	case !j.declaredInUse.has(name) && j.stages.explains(e, own):
 		return false
 	case j.inUse.has(name):
 		return e.Handmade || e.Command != own || j.declaredInUse.has(name)
@@ -188,9 +192,9 @@ type overlap struct {
 
 // overlaps returns the overlap of each job with another command.
 func (v *Visit) overlaps() map[string]overlap {
-	found := map[string]overlap{}
+	found, stages := map[string]overlap{}, v.pipeline()
 	for name, e := range v.ledger.Files {
-		if e.Job == "" || e.Command == v.record.Command || e.Printed != 0 {
+		if e.Job == "" || e.Command == v.record.Command || stages.all[e.Command] || e.Printed != 0 {
 			continue
 		}
 		o := found[e.Job]

@@ -38,6 +38,7 @@ type Job struct {
 	// Only Arrive needs these fields.
 	Ignored []string   // patterns of the files whose changes the user accepts
 	Earlier []*api.Job // the jobs whose results it can reuse, and the job itself if it continues
+	Follows []string   // for a stage of a pipeline: the IDs of its earlier jobs
 	IsRetry bool       // the job has no Line, and the ledger knows its command
 }
 

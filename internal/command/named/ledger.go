@@ -48,11 +48,12 @@ type visitRecord struct {
 	Job               string
 	Created           int64 // tells jobs with the same ID apart
 	Command, Programs commandID
-	Start, End        int64    // time in which it can have written; End is 0 until a client has seen the job again
-	Resumed           int64    // last start of a client while it had inputs to run
-	Checked           int64    // last start of a client, which has found its results up to date
-	Accepted          []string // the patterns of the changes that its clients have ignored
-	Progress          uint64   // see progressOf
+	Start, End        int64       // time in which it can have written; End is 0 until a client has seen the job again
+	Resumed           int64       // last start of a client while it had inputs to run
+	Checked           int64       // last start of a client, which has found its results up to date
+	Accepted          []string    // the patterns of the changes that its clients have ignored
+	Follows           []commandID // for a stage of a pipeline: the commands of its earlier jobs
+	Progress          uint64      // see progressOf
 	Inputs            int
 	Open              bool // it can run inputs after End, without a client
 }

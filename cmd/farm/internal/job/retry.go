@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -40,6 +41,7 @@ func (a *actions) jobRetryCommand() *cli.Command {
 		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(flags...),
 		Description: "Run each failed or cancelled input again, and fold the result if the job has a fold. Existing results stay, and " +
 			"each input counts once. The inputs continue from their checkpoints, and keep their options except for the CPUs, the memory, the retries and the time limit. " +
+			"For a stage of a pipeline, the command retries all stages, the earliest first; new limits apply to that stage and the earlier ones. " +
 			"\"farm job wait\" waits for the end. A job that has not received the end of its input is refused: repeat its \"farm map\" with --id instead.",
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			if err := cmdline.CheckOptions("job retry", &o); err != nil {
@@ -63,9 +65,12 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err := raiseRetries(ctx, conn, c, id); err != nil {
 		return nil, err
 	}
-	before, err := conn.JobHandle(id).Get(ctx)
+	before, err := conn.InspectJob(ctx, id)
 	if err != nil {
 		return nil, err
+	}
+	if len(before.Stages()) > 0 {
+		return a.retryPipeline(ctx, conn, c, o, before)
 	}
 	timeout, err := a.newTimeout(ctx, conn, o, before)
 	if err != nil {
@@ -95,6 +100,44 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 			a.tellOfBatchEnvironment(ctx, conn, id)
 		}
 		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
+	}, nil
+}
+
+// retryPipeline is retryJob for a job from InspectJob that is in a pipeline. The farm retries all stages.
+func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c *cli.Context, o *retryOptions, before *tasks.Job) (func() error, error) {
+	for _, stage := range connect.StagesBefore(before) {
+		if stage.State == "succeeded" {
+			continue
+		}
+		if err := raiseRetries(ctx, conn, c, stage.ID); err != nil {
+			return nil, err
+		}
+	}
+	rounds := map[string]uint64{}
+	for _, stage := range before.Stages() {
+		rounds[stage.ID] = stage.Retries
+		a.farm.WarnOfLater(ctx, conn.Client, stage)
+	}
+	options := o.RetryOptions
+	options.LeastTimeout = o.Timeout // the stages can have different limits
+	j, err := conn.RetryJobWithTimeout(ctx, before.ID, options, o.attemptTimeout)
+	if err != nil {
+		return nil, err
+	}
+	isRetried := func(stage *tasks.Job) bool { return stage.Retries > rounds[stage.ID] }
+	retried := slices.ContainsFunc(j.Stages(), isRetried)
+	if j.Disturbed != "" && !retried {
+		return nil, j.FoldError()
+	}
+	return func() error {
+		if !retried {
+			a.io.Message("the pipeline of job %s has no failed inputs, so nothing runs again", j.ID)
+		}
+		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() {
+			for _, stage := range j.Stages() {
+				a.io.Message("job %s is %s: %s inputs done", stage.ID, stage.State, view.DoneText(stage))
+			}
+		})
 	}, nil
 }
 

@@ -19,13 +19,8 @@ const MaxEarlierJobs = 16
 
 // earlierJobs has the jobs that a stage of a pipeline names, as they were at its check.
 type earlierJobs struct {
-	from, fromAll, after []record.Job
-	cuts                 map[uint64]bool // see WaitsApart
-}
-
-// EarlierJobs returns all jobs that the map names.
-func (m *Plan) EarlierJobs() []record.Job {
-	return slices.Concat(m.earlier.from, m.earlier.fromAll, m.earlier.after)
+	from, fromAll []record.Job
+	cuts          map[uint64]bool // see WaitsApart
 }
 
 // findEarlier reads the earlier jobs of a stage, and gives it its inputs if it has none of its own.
@@ -54,7 +49,7 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 	if e.fromAll, err = m.readJobs(ctx, s.FromAll); err != nil {
 		return err
 	}
-	if e.after, err = m.readJobs(ctx, s.After); err != nil {
+	if _, err = m.readJobs(ctx, s.After); err != nil {
 		return err
 	}
 	own := *m.Map

@@ -61,13 +61,32 @@ func (j *Job) checkChanges(ctx context.Context) error {
 	return nil
 }
 
-// CheckRetry returns ErrConflict if a retry would put new results beside stale ones. It looks only at a job in the
-// current folder, and only for a context from named.WithCheckedRetries.
+// CheckRetry returns ErrConflict if the retry of a job and its pipeline would put new results beside stale ones. It looks only at
+// the jobs in the current folder, and only for a context from named.WithCheckedRetries.
 func CheckRetry(ctx context.Context, farm record.Farm, job record.Job) error {
 	ignored, checks := named.CheckedRetries(ctx)
+	if !checks {
+		return nil
+	}
+	inspected, err := farm.CallJob(ctx, "get", job.Id, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: job.Id, Inspect: true}}})
+	if err != nil {
+		return err
+	}
+	if len(inspected.Stages) == 0 {
+		return checkOneRetry(ctx, farm, job, ignored)
+	}
+	for _, stage := range inspected.Stages {
+		if err := checkOneRetry(ctx, farm, record.JobOf(stage), ignored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignored []string) error {
 	folder, _ := os.Getwd() // a folder without a path is not that of the job
 	isHere := job.Spec.GetHere() != nil && job.Spec.Here.Folder.GetPath() == folder
-	if !checks || !isHere || job.Failed == 0 || job.Incomplete != "" {
+	if !isHere || job.Failed == 0 || job.Incomplete != "" {
 		return nil
 	}
 	j := &Job{farm: farm}

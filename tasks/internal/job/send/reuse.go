@@ -67,7 +67,7 @@ func (j *Job) prepareReuse() {
 func (j *Job) namedJob() named.Job {
 	p := j.plan
 	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit,
-		Ignored: p.IgnoreChanges}
+		Ignored: p.IgnoreChanges, Follows: slices.Concat(p.Spec.From, p.Spec.FromAll, p.Spec.After)}
 	if p.Here { // a continued job has the same variables
 		job.Env = here.Environment()
 	}

@@ -96,7 +96,7 @@ func listJobs(c *call) error {
 
 func cancelJob(c *call) error {
 	first, now, err := c.jobAtFirstRequest()
-	if err == nil && first == now { // otherwise somebody has continued the job since
+	if err == nil && first.created == now.created && first.retries == now.retries { // otherwise somebody has continued the job since
 		_, err = c.farm.JobHandle(c.r.PathValue("id")).Cancel(c.ctx)
 	}
 	if err != nil {
@@ -123,6 +123,8 @@ func retryJob(c *call) error {
 		return err
 	case first.created != now.created: // the job of the first request is gone
 		return noSuchJob(id)
+	case now.inPipeline && now.retries > first.retries: // no number names a retry of several jobs, so another call would be a new retry
+		return showJob(c)
 	}
 	if options.Retries > 0 {
 		if _, err := c.farm.RaiseRetries(c.ctx, id, options.Retries); err != nil {
@@ -130,6 +132,9 @@ func retryJob(c *call) error {
 		}
 	}
 	o := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1}
+	if now.inPipeline {
+		o.Number = 0
+	}
 	after, err := c.farm.RetryJobWithTimeout(c.ctx, id, o, options.Timeout)
 	switch {
 	case errors.Is(err, tasks.ErrIncomplete):
@@ -137,7 +142,7 @@ func retryJob(c *call) error {
 			"with the field id and without its Idempotency-Key; that request can raise timeout, retries, memory and cpus", id)
 	case err != nil:
 		return err
-	case after.Retries < o.Number:
+	case retriesOf(after) <= first.retries:
 		return cmp.Or(after.FoldError(), refuse(http.StatusConflict, "job %s has no failed inputs to retry", id))
 	}
 	return showJob(c)

@@ -53,7 +53,17 @@ func (c *call) once(change func() error) error {
 // jobRun identifies a job among those with its ID, and the retry in which it is. It is zero if there is no such job.
 type jobRun struct {
 	created int64
-	retries uint64
+	retries uint64 // see retriesOf
+
+	inPipeline bool // not in a receipt
+}
+
+// retriesOf returns the number of the retries of a job, or of all jobs in its pipeline.
+func retriesOf(job *tasks.Job) (sum uint64) {
+	for _, stage := range job.Stages() {
+		sum += stage.Retries
+	}
+	return max(sum, job.Retries)
 }
 
 // jobRunNote is the format of a jobRun in a receipt.
@@ -62,10 +72,10 @@ const jobRunNote = "%d %d"
 // jobAtFirstRequest returns the job in the path as the first request with this Idempotency-Key has found it, and as it is now.
 // A repetition must act only on the former. It can then complete a request that was interrupted, but cannot do more.
 func (c *call) jobAtFirstRequest() (first, now jobRun, err error) {
-	job, err := c.farm.JobHandle(c.r.PathValue("id")).Get(c.ctx)
+	job, err := c.farm.InspectJob(c.ctx, c.r.PathValue("id"))
 	switch {
 	case err == nil:
-		now = jobRun{job.Created.UnixNano(), job.Retries}
+		now = jobRun{created: job.Created.UnixNano(), retries: retriesOf(job), inPipeline: len(job.Stages()) > 0}
 	case !errors.Is(err, tasks.ErrNotFound):
 		return first, now, err
 	}

@@ -14,6 +14,7 @@ type magicOptions struct {
 	title             string            // of %plot
 	bins              int               // of %plot
 	onceID            string            // of %scatter and %push
+	earlier           earlierJobs       // of %map
 	px                pxOptions
 }
 

@@ -13,7 +13,6 @@ import (
 
 	"farm/cmd/farm/internal/front/console"
 	"farm/engine/cell"
-	"farm/internal/base/text/jsonfit"
 	"farm/internal/work/awaited"
 	"farm/internal/work/engines"
 	"farm/internal/work/wording"
@@ -49,7 +48,9 @@ func mapNeedsVM() error {
 // mapping describes one %map.
 type mapping struct {
 	notebook               string // namespace
-	result, function, list string
+	result, function, list string // list is empty if earlier jobs give the arguments
+	earlier                earlierJobs
+	total                  int    // number of the calls
 	scope                  *scope // of a copy of the namespace
 	element                types.Type
 	signature              *types.Signature
@@ -70,9 +71,12 @@ func (m *mapping) declaration(in *scope) string {
 
 // mapList runs %map.
 func (r *run) mapList(s step) error {
-	m := &mapping{notebook: r.name, result: s.args[0], function: s.args[2], list: s.args[3]}
-	if s.args[1] != "=" || !token.IsIdentifier(m.result) {
+	m := &mapping{notebook: r.name, result: s.args[0], function: s.args[2], list: strings.Join(s.args[3:], ""), earlier: s.options.earlier}
+	switch {
+	case s.args[1] != "=" || !token.IsIdentifier(m.result):
 		return s.usageError("the name of the result and = must come first")
+	case (m.list == "") != m.earlier.givesArguments():
+		return s.usageError("the function needs either a list, or --from or --from-all")
 	}
 	if err := r.checkMap(m, r.name); err != nil {
 		return err
@@ -81,10 +85,10 @@ func (r *run) mapList(s step) error {
 	if err != nil {
 		return err
 	}
-	if engine, _ := namespace.EngineOf(m.scope.items); engine == namespace.EngineYaegi && len(m.inputs) > 0 {
+	if engine, _ := namespace.EngineOf(m.scope.items); engine == namespace.EngineYaegi && m.total > 0 {
 		return errors.Join(mapNeedsVM(), r.forgetMap(m.result, ""))
 	}
-	if len(m.inputs) == 0 {
+	if m.total == 0 {
 		r.out.progressBar().finish(0)
 		err = r.storeParts(r.name, m.result, m.listType(), nil)
 	} else if err = r.runJob(m, memo, continued); err == nil {
@@ -101,10 +105,12 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 	if m.scope, err = r.scope(namespace); err != nil {
 		return err
 	}
-	if m.element, err = m.scope.element(m.list); err != nil {
-		return err
+	if m.list == "" {
+		m.signature, err = m.scope.stageFunction(m.function)
+	} else if m.element, err = m.scope.element(m.list); err == nil {
+		m.signature, err = m.scope.mappable(m.function, m.element)
 	}
-	if m.signature, err = m.scope.mappable(m.function, m.element); err != nil {
+	if err != nil {
 		return err
 	}
 	if declaration := m.declaration(m.scope); declaration != "" { // a mistake in it must not show after hours
@@ -128,9 +134,8 @@ func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	return describe(r.explain(&e, r.name, ""))
 }
 
-// mappable returns the signature of a function that takes one element, and returns a value and perhaps
-// an error.
-func (s *scope) mappable(function string, element types.Type) (*types.Signature, error) {
+// functionType returns the type of the function with a name.
+func (s *scope) functionType(function string) (types.Type, error) {
 	if err := checkName(function); err != nil {
 		return nil, err
 	}
@@ -138,11 +143,19 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 	if t == nil {
 		return nil, fmt.Errorf("%w: there is no function %s", tasks.ErrNotFound, function)
 	}
-	sig, ok := t.Underlying().(*types.Signature)
-	if ok = ok && sig.TypeParams().Len() == 0 && sig.Params().Len() == 1 && types.AssignableTo(element, sig.Params().At(0).Type()); ok {
-		ok = sig.Results().Len() == 1 || len(jsonfit.Values(sig)) == 1
+	return t, nil
+}
+
+// mappable returns the signature of a function that takes one element, and returns a value and perhaps
+// an error.
+func (s *scope) mappable(function string, element types.Type) (*types.Signature, error) {
+	t, err := s.functionType(function)
+	if err != nil {
+		return nil, err
 	}
-	if !ok {
+	sig, ok := t.Underlying().(*types.Signature)
+	takesElement := ok && sig.Params().Len() == 1 && types.AssignableTo(element, sig.Params().At(0).Type())
+	if !takesElement || !hasOneResult(sig) {
 		return nil, fmt.Errorf("%s has the type %s, but %%map needs func(%s) T or func(%[3]s) (T, error)", function, s.source(t), s.source(element))
 	}
 	return sig, nil
@@ -151,7 +164,7 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 // runJob starts or continues the job, and shows its progress until it has all results. The first failure or an
 // interrupt cancels the job.
 func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
-	bar, total := r.out.progressBar(), int64(len(m.inputs))
+	bar, total := r.out.progressBar(), int64(m.total)
 	defer func() {
 		if err == nil {
 			bar.finish(total)
@@ -196,21 +209,30 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 		}
 	}
 	// Each task decodes the variables that the function uses, so it gets many inputs from the beginning.
-	batch := min(max(len(m.inputs)/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
-	spec := tasks.Map{ID: memo.Job, Source: m.program(memo), Call: mapCall, Chunk: batch, Timeout: r.timeout,
-		FoldNamespace: memo.results(), FoldCall: mapFold, FoldAnyOrder: true, StopAfter: 1}
+	batch := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
+	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: batch, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
 	if engines.Configured() != "" {
 		spec.Engine = namespace.EngineVM // the program imports the copy of the namespace
 	}
+	submit := r.submitList
+	if m.list == "" {
+		submit = r.submitStage
+	}
+	job, err := submit(m, memo, spec)
+	if err == nil && continued && (job.Failed+job.FoldFailed > 0 || job.IsStage()) { // a stage can still wait for a failed input
+		_, err = r.conn.JobHandle(memo.Job).Retry(r.work)
+	}
+	return err
+}
+
+// submitList is the end of submitJob for a function that gets the elements of a list.
+func (r *run) submitList(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
+	spec.Source, spec.FoldNamespace, spec.FoldCall, spec.FoldAnyOrder = m.program(memo), memo.results(), mapFold, true
 	inputs := make([]mapElement, len(m.inputs))
 	for i, part := range m.inputs {
 		inputs[i] = mapElement{i, part}
 	}
-	job, err := r.conn.Map(spec, tasks.Values(inputs)).Submit(awaited.Context(r.work))
-	if err == nil && continued && job.Failed+job.FoldFailed > 0 {
-		_, err = r.conn.JobHandle(memo.Job).Retry(r.work)
-	}
-	return err
+	return r.conn.Map(spec, tasks.Values(inputs)).Submit(awaited.Context(r.work))
 }
 
 // showProgress shows the progress of a job until stop is called.
@@ -246,7 +268,13 @@ func (r *run) explainJob(m *mapping, memo mapMemo, err error) error {
 	if !ok || r.work.Err() != nil {
 		return err
 	}
+	if errors.Is(failed, tasks.ErrSkipped) {
+		return r.explainSkipped(memo.Job, failed)
+	}
 	where, e := fmt.Sprintf("%s(%s[%d]) failed", m.function, m.list, failed.Position), r.explainCall(failed.Err)
+	if m.list == "" {
+		where = fmt.Sprintf("%s failed for input %d, %.100s", m.function, failed.Position, failed.Input)
+	}
 	return &cellError{kind: e.kind, message: where + ": " + e.message, text: where + ":\n" + e.text}
 }
 
@@ -263,6 +291,8 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 	case job.State != "succeeded":
 		_, err = r.conn.Wait(r.wait, job.FirstError)
 		return fmt.Errorf("job %s could not collect its results: %w", job.ID, err)
+	case memo.LacksFold:
+		return r.storeResults(m, memo)
 	}
 	stored, err := r.conn.Wait(r.wait, memo.storeID())
 	if memo.Declaration != "" {

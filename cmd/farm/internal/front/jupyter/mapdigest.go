@@ -79,10 +79,12 @@ func (r *run) readInputs(m *mapping) error {
 		return err
 	}
 	variables := reached.variables()
-	if err := r.fetch(m.scope, append(variables, m.list)...); err != nil {
+	element, err := r.readList(m, variables)
+	if err != nil {
 		return err
 	}
-	if m.inputs, err = m.scope.split(m.list, 0); err != nil {
+	earlier, err := r.describeEarlier(m)
+	if err != nil {
 		return err
 	}
 	h := sha256.New()
@@ -90,7 +92,10 @@ func (r *run) readInputs(m *mapping) error {
 		_, _ = fmt.Fprintf(h, "%d:", len(content)) // a hash has no errors
 		_, _ = h.Write(content)
 	}
-	add(fmt.Appendf(nil, "%q", []any{m.notebook, m.result, m.function, m.scope.source(m.element), reached.declarations, variables}))
+	add(fmt.Appendf(nil, "%q", []any{m.notebook, m.result, m.function, element, reached.declarations, variables}))
+	if earlier != "" {
+		add([]byte(earlier))
+	}
 	for _, name := range variables {
 		add(m.scope.items[variablePrefix+name])
 	}
@@ -99,4 +104,17 @@ func (r *run) readInputs(m *mapping) error {
 	}
 	m.digest = fmt.Sprintf("%.12x", h.Sum(nil))
 	return nil
+}
+
+// readList fetches some variables, and the list of a map if it has one. It returns the type of the elements.
+func (r *run) readList(m *mapping, variables []string) (element string, err error) {
+	if m.list == "" {
+		return "", r.fetch(m.scope, variables...)
+	}
+	if err := r.fetch(m.scope, append(variables, m.list)...); err != nil {
+		return "", err
+	}
+	m.inputs, err = m.scope.split(m.list, 0)
+	m.total = len(m.inputs)
+	return m.scope.source(m.element), err
 }

@@ -29,11 +29,12 @@ const (
 // mapMemo describes the job of a %map.
 type mapMemo struct {
 	Job         string        `json:"job"`
-	Copy        string        `json:"copy"`        // namespace with which the calls run
-	Version     uint64        `json:"version"`     // of that namespace before the job
-	Type        string        `json:"type"`        // of the variable for the results
-	Declaration string        `json:"declaration"` // cell that declares that variable; empty if the notebook has it
-	Timeout     time.Duration `json:"timeout"`     // of the calls; 0: the default
+	Copy        string        `json:"copy"`                 // namespace with which the calls run
+	Version     uint64        `json:"version"`              // of that namespace before the job
+	Type        string        `json:"type"`                 // of the variable for the results
+	Declaration string        `json:"declaration"`          // cell that declares that variable; empty if the notebook has it
+	Timeout     time.Duration `json:"timeout"`              // of the calls; 0: the default
+	LacksFold   bool          `json:"lacks_fold,omitempty"` // the kernel sets the variable, see mapstage.go
 }
 
 // results returns the namespace of the fold.
@@ -79,7 +80,7 @@ func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	if err := r.checkVariables(m); err != nil { // only here, because a job that has begun can continue
 		return memo, false, errors.Join(err, copied.Drop(r.wait))
 	}
-	memo.Timeout = r.timeout
+	memo.Timeout, memo.LacksFold = r.timeout, m.list == ""
 	memo.Job, memo.Version, memo.Type, memo.Declaration = idPrefix+random, info.Version, m.listType(), m.declaration(m.scope)
 	if err := r.forgetMap(m.result, memo.Copy); err != nil {
 		return memo, false, err
@@ -99,7 +100,7 @@ func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err
 		return memo, false, nil // its calls would run into the old timeout again
 	}
 	for _, name := range []string{memo.Copy, memo.results()} {
-		if err == nil {
+		if err == nil && (name == memo.Copy || !memo.LacksFold) {
 			_, err = r.conn.Namespace(name).Show(r.work)
 		}
 	}
@@ -190,6 +191,8 @@ func (r *run) describeMaps() error {
 		case errors.Is(err, tasks.ErrNotFound), errors.Is(err, tasks.ErrDenied):
 		case err != nil:
 			return err
+		case memo.LacksFold:
+			r.out.note("Job %s is %s. Its %%map cell sets %s.", job.ID, job.State, result)
 		case job.State == "running":
 			r.out.note("Job %s still runs, and will set %s. Its %%map cell shows the progress.", job.ID, result)
 		case job.State != "succeeded":
@@ -249,7 +252,7 @@ func (r *run) readyResults(job string) (parts [][]byte, positions []int, err err
 			if err := json.Unmarshal(x.Value, &e); err != nil {
 				return nil, nil, err
 			}
-			parts, positions, size = append(parts, e.Part), append(positions, e.Position), size+len(e.Part)
+			parts, positions, size = append(parts, e.Part), append(positions, int(x.Position)), size+len(e.Part)
 		}
 		if size > maxPartialBytes {
 			return nil, nil, fmt.Errorf("%w: the results have more than %d bytes", tasks.ErrLimit, maxPartialBytes)

@@ -120,15 +120,20 @@ func (im *importer) source(t types.Type, prefix string) string {
 	})
 }
 
-// program returns the program of a job.
-func (m *mapping) program(memo mapMemo) string {
-	call := "out[0] = notebook.%s(in[0])"
+// call returns the statement that calls the function with some arguments, and sets out[0] or err.
+func (m *mapping) call(arguments string) string {
+	call := "out[0] = notebook.%s(%s)"
 	switch { // a nil *MyError must not become an error
 	case len(jsonfit.Values(m.signature)) == 0:
-		call = "if e := notebook.%s(in[0]); e != nil { err = e }"
+		call = "if e := notebook.%s(%s); e != nil { err = e }"
 	case m.signature.Results().Len() == 2:
-		call = "if v, e := notebook.%s(in[0]); e != nil { err = e } else { out[0] = v }"
+		call = "if v, e := notebook.%s(%s); e != nil { err = e } else { out[0] = v }"
 	}
+	return fmt.Sprintf(call, m.function, arguments)
+}
+
+// program returns the program of a job.
+func (m *mapping) program(memo mapMemo) string {
 	declaration := ""
 	if memo.Declaration != "" {
 		declaration = cell.Replacing(memo.Declaration)
@@ -136,7 +141,7 @@ func (m *mapping) program(memo mapMemo) string {
 	const task = "farm.Task{ID: %q, Namespace: %q, Source: %q}"
 	im := newImporter(m.scope, "notebook", memo.Copy)
 	code := strings.NewReplacer("«in»", im.source(m.element, "p"), "«out»", im.source(m.signature.Results().At(0).Type(), "p"),
-		"«call»", fmt.Sprintf(call, m.function), "«total»", fmt.Sprint(len(m.inputs)),
+		"«call»", m.call("in[0]"), "«total»", fmt.Sprint(len(m.inputs)),
 		"«declaration»", fmt.Sprintf(task, memo.declareID(), m.notebook, declaration),
 		"«store»", fmt.Sprintf(task, memo.storeID(), memo.results(), m.storeCell())).Replace(mapSource)
 	return im.lines.String() + code

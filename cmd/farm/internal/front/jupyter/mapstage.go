@@ -1,0 +1,135 @@
+package jupyter
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"go/types"
+	"slices"
+	"strings"
+
+	"farm/internal/base/text/jsonfit"
+	"farm/internal/tables/records"
+	"farm/internal/work/awaited"
+	"farm/internal/work/finding"
+	"farm/tasks"
+)
+
+// With --from or --from-all, %map is a stage of a pipeline, and its function gets the results of earlier jobs in place of the
+// elements of a list. A call does not know its position, so no fold can sort the results: the kernel collects them.
+
+// earlierJobs has the values of the flags of %map.
+type earlierJobs struct{ from, fromAll, after []string }
+
+func mapFlags(f *flag.FlagSet, o *magicOptions) {
+	for name, list := range map[string]*[]string{"from": &o.earlier.from, "from-all": &o.earlier.fromAll, "after": &o.earlier.after} {
+		f.Func(name, "", func(id string) error {
+			*list = append(*list, id)
+			return nil
+		})
+	}
+}
+
+// givesArguments reports whether the function gets results of these jobs.
+func (e earlierJobs) givesArguments() bool { return len(e.from)+len(e.fromAll) > 0 }
+
+// describeEarlier counts the inputs that a map takes from its earlier jobs. It returns a text that tells these jobs from all others,
+// which is empty without any.
+func (r *run) describeEarlier(m *mapping) (description string, err error) {
+	e := m.earlier
+	if e.givesArguments() {
+		m.total = 1
+	}
+	for i, id := range slices.Concat(e.from, e.fromAll, e.after) {
+		job, err := r.conn.JobHandle(id).Get(r.work)
+		if err != nil {
+			return "", err
+		}
+		if i == 0 && len(e.from) > 0 {
+			m.total = int(job.Inputs)
+		}
+		description += fmt.Sprintln(len(e.from), len(e.fromAll), id, job.Created.UnixNano())
+	}
+	return description, nil
+}
+
+// stageFunction returns the signature of a function that returns a value and perhaps an error. Package tasks checks its parameters.
+func (s *scope) stageFunction(function string) (*types.Signature, error) {
+	t, err := s.functionType(function)
+	if err != nil {
+		return nil, err
+	}
+	if sig, ok := t.Underlying().(*types.Signature); ok && !sig.Variadic() && hasOneResult(sig) {
+		return sig, nil
+	}
+	return nil, fmt.Errorf("%s has the type %s, but %%map needs func(A, ...) T or func(A, ...) (T, error), with a parameter for each earlier job",
+		function, s.source(t))
+}
+
+// hasOneResult reports whether a function that is not generic returns a value and perhaps an error.
+func hasOneResult(sig *types.Signature) bool {
+	return sig.TypeParams().Len() == 0 && (sig.Results().Len() == 1 || len(jsonfit.Values(sig)) == 1)
+}
+
+// stageSource is the program of a stage.
+const stageSource = `import "farm"
+
+type NotebookElement struct{ Part []byte }
+
+func NotebookCall(«parameters») (x NotebookElement, err error) {
+	out := make([]«out», 1)
+	«call»
+	if err == nil {
+		x.Part, err = farm.InternalEncodePart(&out)
+	}
+	return x, err
+}
+`
+
+// stageProgram is mapping.program for a function that gets the results of earlier jobs.
+func (m *mapping) stageProgram(memo mapMemo) string {
+	im := newImporter(m.scope, "notebook", memo.Copy)
+	var parameters, arguments []string
+	for i := range m.signature.Params().Len() {
+		arguments = append(arguments, fmt.Sprint("in", i))
+		parameters = append(parameters, arguments[i]+" "+im.source(m.signature.Params().At(i).Type(), "p"))
+	}
+	code := strings.NewReplacer("«parameters»", strings.Join(parameters, ", "), "«out»", im.source(m.signature.Results().At(0).Type(), "p"),
+		"«call»", m.call(strings.Join(arguments, ", "))).Replace(stageSource)
+	return im.lines.String() + code
+}
+
+// submitStage is the end of submitJob for a function that gets the results of earlier jobs.
+func (r *run) submitStage(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
+	spec.Source, spec.From, spec.FromAll = m.stageProgram(memo), m.earlier.from, m.earlier.fromAll
+	// The farm cannot check a program whose types are in a namespace. Its results are encoded, so they have no type for later stages.
+	encoded := types.NewTuple(types.NewParam(0, nil, "", types.NewSlice(types.Typ[types.Byte])))
+	sig := types.NewSignatureType(nil, nil, nil, m.signature.Params(), encoded, false)
+	ctx := records.WithSignature(finding.AfterCheck(awaited.Context(r.work)), sig)
+	job, err := r.conn.Map(spec, nil).Submit(ctx)
+	if refusal, ok := errors.AsType[*tasks.MapError](err); ok && errors.Is(err, tasks.ErrInvalid) {
+		return nil, errors.New(strings.ReplaceAll(refusal.Err.Error(), mapCall, m.function))
+	}
+	return job, err
+}
+
+// storeResults sets the variable to the results of a stage that has succeeded.
+func (r *run) storeResults(m *mapping, memo mapMemo) error {
+	parts, _, err := r.readyResults(memo.Job)
+	if err == nil && len(parts) != m.total {
+		err = fmt.Errorf("%w: job %s has %d of its %d results", tasks.ErrNotFound, memo.Job, len(parts), m.total)
+	}
+	if err != nil {
+		return err
+	}
+	return r.storeParts(r.name, m.result, m.listType(), parts)
+}
+
+// explainSkipped names the first cause for an input that a job has skipped.
+func (r *run) explainSkipped(job string, skipped *tasks.InputError) error {
+	earlier, cause, err := r.conn.JobHandle(job).FirstCause(r.wait, skipped.Position)
+	if err != nil || cause == nil {
+		return skipped
+	}
+	return fmt.Errorf("%w: job %s has no result for %.100s: %v; the same cell retries it", tasks.ErrSkipped, earlier, cause.Input, cause)
+}
