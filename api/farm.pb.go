@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216, 0}
+	return file_farm_proto_rawDescGZIP(), []int{220, 0}
 }
 
 type Calls struct {
@@ -6736,9 +6736,10 @@ type JobSpec struct {
 	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
 	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
 	// The earlier jobs of a stage of a pipeline. They must have all their inputs. These fields need feature level 12.
-	From          []string `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                      // each input waits for its own position in these jobs, and gets its products
-	FromAll       []string `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"` // each input waits for the success of these jobs, and gets all their products
-	After         []string `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                    // each input waits for the success of these jobs
+	From          []string `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
+	FromAll       []string `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
+	After         []string `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
+	InputType     []byte   `protobuf:"bytes,2465,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"` // for a program with from or from_all: the parameters of call, as in Findings
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6937,6 +6938,13 @@ func (x *JobSpec) GetFromAll() []string {
 func (x *JobSpec) GetAfter() []string {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *JobSpec) GetInputType() []byte {
+	if x != nil {
+		return x.InputType
 	}
 	return nil
 }
@@ -14727,24 +14735,25 @@ func (x *Progress) GetMessage() string {
 // FromWorker is a message from a worker. The first message contains only hello. An empty message
 // is a heartbeat.
 type FromWorker struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Completes     []*Complete            `protobuf:"bytes,2,rep,name=completes,proto3" json:"completes,omitempty"`
-	Returns       []*AttemptRef          `protobuf:"bytes,3,rep,name=returns,proto3" json:"returns,omitempty"` // attempts that the worker has not started, or gives up because it stops
-	Began         []*AttemptRef          `protobuf:"bytes,4,rep,name=began,proto3" json:"began,omitempty"`     // attempts that the worker has started
-	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
-	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
-	Progress      []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                         // the worker is stopping and wants no new attempts
-	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`                        // see WorkerInfo; sent once on each stream
-	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`                             // new number of slots
-	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`                   // the leader's echoes do not arrive, so the worker may soon close the connection
-	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                  // only for attempts with Assign.may_checkpoint
-	Use           *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                  // sent with a heartbeat when it has changed
-	IdleDrafts    []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"` // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
-	Pieces        []*WavePiece           `protobuf:"bytes,1260,rep,name=pieces,proto3" json:"pieces,omitempty"`                           // of answers in sprints; only after a batch has arrived on this stream
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Hello           *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Completes       []*Complete            `protobuf:"bytes,2,rep,name=completes,proto3" json:"completes,omitempty"`
+	Returns         []*AttemptRef          `protobuf:"bytes,3,rep,name=returns,proto3" json:"returns,omitempty"` // attempts that the worker has not started, or gives up because it stops
+	Began           []*AttemptRef          `protobuf:"bytes,4,rep,name=began,proto3" json:"began,omitempty"`     // attempts that the worker has started
+	Forgot          []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
+	Outputs         []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
+	Progress        []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
+	Draining        bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                                        // the worker is stopping and wants no new attempts
+	Isolation       string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`                                       // see WorkerInfo; sent once on each stream
+	Resize          *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`                                            // new number of slots
+	Unanswered      bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`                                  // the leader's echoes do not arrive, so the worker may soon close the connection
+	Checkpoints     []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                                 // only for attempts with Assign.may_checkpoint
+	Use             *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                                 // sent with a heartbeat when it has changed
+	IdleDrafts      []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"`                // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
+	Pieces          []*WavePiece           `protobuf:"bytes,1260,rep,name=pieces,proto3" json:"pieces,omitempty"`                                          // of answers in sprints; only after a batch has arrived on this stream
+	ProductRequests []*ProductRequest      `protobuf:"bytes,1261,rep,name=product_requests,json=productRequests,proto3" json:"product_requests,omitempty"` // only for attempts with Assign.feeds
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FromWorker) Reset() {
@@ -14878,6 +14887,13 @@ func (x *FromWorker) GetIdleDrafts() []*DraftName {
 func (x *FromWorker) GetPieces() []*WavePiece {
 	if x != nil {
 		return x.Pieces
+	}
+	return nil
+}
+
+func (x *FromWorker) GetProductRequests() []*ProductRequest {
+	if x != nil {
+		return x.ProductRequests
 	}
 	return nil
 }
@@ -16962,6 +16978,7 @@ type Instruction struct {
 	//	*Instruction_EndRead
 	//	*Instruction_DroppedDraft
 	//	*Instruction_Piece
+	//	*Instruction_Products
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -17121,6 +17138,15 @@ func (x *Instruction) GetPiece() *WavePiece {
 	return nil
 }
 
+func (x *Instruction) GetProducts() *ProductReply {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Products); ok {
+			return x.Products
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -17179,6 +17205,10 @@ type Instruction_Piece struct {
 	Piece *WavePiece `protobuf:"bytes,1260,opt,name=piece,proto3,oneof"` // of a batch; only for the holders of a sprint
 }
 
+type Instruction_Products struct {
+	Products *ProductReply `protobuf:"bytes,1261,opt,name=products,proto3,oneof"`
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -17204,6 +17234,8 @@ func (*Instruction_EndRead) isInstruction_Do() {}
 func (*Instruction_DroppedDraft) isInstruction_Do() {}
 
 func (*Instruction_Piece) isInstruction_Do() {}
+
+func (*Instruction_Products) isInstruction_Do() {}
 
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -17340,7 +17372,8 @@ type Assign struct {
 	KnowsSteps         bool `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"`                            // the code can use farm.Round
 	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 below feature level 12, where such an attempt
 	// discards its files.
-	DefaultFileRoom uint64 `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
+	DefaultFileRoom uint64  `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
+	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"` // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -17774,6 +17807,345 @@ func (x *Assign) GetDefaultFileRoom() uint64 {
 	return 0
 }
 
+func (x *Assign) GetFeeds() []*Feed {
+	if x != nil {
+		return x.Feeds
+	}
+	return nil
+}
+
+// Feed describes the products that an attempt gets from one earlier job of its pipeline. A product is the result of
+// one input, with the files that it has created.
+type Feed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Created       int64                  `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"` // tells the job from another one with the same ID
+	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`         // each input of the attempt gets all products; otherwise it gets the one at its own position
+	Shared        bool                   `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`   // with all: other inputs of the stage may get them too, so the worker keeps them
+	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`     // position of the first product
+	Count         uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	Products      []*ProductRange        `protobuf:"bytes,7,rep,name=products,proto3" json:"products,omitempty"` // the first ones, as far as they are small; a ProductRequest gets the others
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Feed) Reset() {
+	*x = Feed{}
+	mi := &file_farm_proto_msgTypes[173]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Feed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Feed) ProtoMessage() {}
+
+func (x *Feed) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[173]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Feed.ProtoReflect.Descriptor instead.
+func (*Feed) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{173}
+}
+
+func (x *Feed) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *Feed) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Feed) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *Feed) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *Feed) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Feed) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Feed) GetProducts() []*ProductRange {
+	if x != nil {
+		return x.Products
+	}
+	return nil
+}
+
+// ProductRange has the products at consecutive positions. They come from one task, or are missing for one reason.
+type ProductRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         uint32                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Error         *TaskError             `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`                                // the inputs that need these products fail with it
+	Results       *Outcome               `protobuf:"bytes,3,opt,name=results,proto3" json:"results,omitempty"`                            // only the fields with results, and only for this range; nil with large_result
+	LargeResult   *Manifest              `protobuf:"bytes,4,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Complete
+	Index         uint32                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`                               // of the first product in large_result
+	Partial       bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"`                           // large_result has further products
+	IsOutput      bool                   `protobuf:"varint,7,opt,name=is_output,json=isOutput,proto3" json:"is_output,omitempty"`         // the result is the output of a command
+	Files         *Manifest              `protobuf:"bytes,8,opt,name=files,proto3" json:"files,omitempty"`                                // bundle of the created files; nil if there are none
+	Discarded     string                 `protobuf:"bytes,9,opt,name=discarded,proto3" json:"discarded,omitempty"`                        // name of a created file that the task has not kept
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRange) Reset() {
+	*x = ProductRange{}
+	mi := &file_farm_proto_msgTypes[174]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRange) ProtoMessage() {}
+
+func (x *ProductRange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[174]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRange.ProtoReflect.Descriptor instead.
+func (*ProductRange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{174}
+}
+
+func (x *ProductRange) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ProductRange) GetError() *TaskError {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *ProductRange) GetResults() *Outcome {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *ProductRange) GetLargeResult() *Manifest {
+	if x != nil {
+		return x.LargeResult
+	}
+	return nil
+}
+
+func (x *ProductRange) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ProductRange) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *ProductRange) GetIsOutput() bool {
+	if x != nil {
+		return x.IsOutput
+	}
+	return false
+}
+
+func (x *ProductRange) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ProductRange) GetDiscarded() string {
+	if x != nil {
+		return x.Discarded
+	}
+	return ""
+}
+
+// ProductRequest asks for the next page of a feed. The worker repeats it on each new stream until it has the reply.
+type ProductRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // increases with each request of an incarnation of the worker
+	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Feed          uint32                 `protobuf:"varint,4,opt,name=feed,proto3" json:"feed,omitempty"`   // index in Assign.feeds
+	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"` // position of the first product
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRequest) Reset() {
+	*x = ProductRequest{}
+	mi := &file_farm_proto_msgTypes[175]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRequest) ProtoMessage() {}
+
+func (x *ProductRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[175]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRequest.ProtoReflect.Descriptor instead.
+func (*ProductRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{175}
+}
+
+func (x *ProductRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ProductRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ProductRequest) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *ProductRequest) GetFeed() uint32 {
+	if x != nil {
+		return x.Feed
+	}
+	return 0
+}
+
+func (x *ProductRequest) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+type ProductReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Products      []*ProductRange        `protobuf:"bytes,2,rep,name=products,proto3" json:"products,omitempty"` // none if the worker does not hold the attempt
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductReply) Reset() {
+	*x = ProductReply{}
+	mi := &file_farm_proto_msgTypes[176]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductReply) ProtoMessage() {}
+
+func (x *ProductReply) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[176]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductReply.ProtoReflect.Descriptor instead.
+func (*ProductReply) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{176}
+}
+
+func (x *ProductReply) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ProductReply) GetProducts() []*ProductRange {
+	if x != nil {
+		return x.Products
+	}
+	return nil
+}
+
 // StepPlace is the place of a task in a step.
 type StepPlace struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -17801,7 +18173,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17813,7 +18185,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17826,7 +18198,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17935,7 +18307,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17947,7 +18319,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17960,7 +18332,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Dependency) GetTask() string {
@@ -18017,7 +18389,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18029,7 +18401,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18042,7 +18414,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -18077,7 +18449,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18089,7 +18461,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18102,7 +18474,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *TimerChange) GetName() string {
@@ -18131,7 +18503,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18143,7 +18515,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18156,7 +18528,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -18187,7 +18559,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18199,7 +18571,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18212,7 +18584,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -18252,7 +18624,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18264,7 +18636,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18277,7 +18649,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18326,7 +18698,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18338,7 +18710,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18351,7 +18723,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18380,7 +18752,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18392,7 +18764,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18405,7 +18777,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18441,7 +18813,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18453,7 +18825,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18466,7 +18838,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18503,7 +18875,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18515,7 +18887,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18528,7 +18900,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18576,7 +18948,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18588,7 +18960,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18601,7 +18973,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Commit) GetId() string {
@@ -18650,7 +19022,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18662,7 +19034,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18675,7 +19047,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -18727,7 +19099,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18739,7 +19111,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18752,7 +19124,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18801,7 +19173,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18813,7 +19185,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18826,7 +19198,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18854,7 +19226,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18866,7 +19238,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18879,7 +19251,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18912,7 +19284,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18924,7 +19296,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18937,7 +19309,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18996,7 +19368,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19008,7 +19380,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19021,7 +19393,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -19075,7 +19447,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19087,7 +19459,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19100,7 +19472,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 type StoreLoopsRequest struct {
@@ -19111,7 +19483,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19123,7 +19495,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19136,7 +19508,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 type StoreLoopsReply struct {
@@ -19149,7 +19521,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19161,7 +19533,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19174,7 +19546,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -19200,7 +19572,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19212,7 +19584,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19225,7 +19597,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -19246,7 +19618,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19258,7 +19630,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19271,7 +19643,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19303,7 +19675,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19315,7 +19687,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19328,7 +19700,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 type TrustReply struct {
@@ -19340,7 +19712,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19352,7 +19724,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19365,7 +19737,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19389,7 +19761,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19401,7 +19773,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19414,7 +19786,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Security) GetMode() string {
@@ -19467,7 +19839,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19479,7 +19851,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19492,7 +19864,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Token) GetId() string {
@@ -19598,7 +19970,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19610,7 +19982,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19623,7 +19995,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -19657,7 +20029,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19669,7 +20041,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19682,7 +20054,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -19701,7 +20073,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19713,7 +20085,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19726,7 +20098,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -19745,7 +20117,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19757,7 +20129,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19770,7 +20142,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19791,7 +20163,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19803,7 +20175,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19816,7 +20188,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19843,7 +20215,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19855,7 +20227,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19868,7 +20240,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19888,7 +20260,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19900,7 +20272,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19913,7 +20285,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19932,7 +20304,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19944,7 +20316,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19957,7 +20329,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19981,7 +20353,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19993,7 +20365,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20006,7 +20378,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -20061,7 +20433,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20073,7 +20445,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20086,7 +20458,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -20105,7 +20477,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20117,7 +20489,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20130,7 +20502,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -20143,7 +20515,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20155,7 +20527,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20168,7 +20540,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -20190,7 +20562,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20202,7 +20574,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20215,7 +20587,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *Enroll) GetNode() string {
@@ -20248,7 +20620,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20260,7 +20632,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20273,7 +20645,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20286,7 +20658,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20298,7 +20670,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20311,7 +20683,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20339,7 +20711,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20351,7 +20723,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20364,7 +20736,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20439,7 +20811,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20451,7 +20823,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20464,7 +20836,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20513,7 +20885,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20525,7 +20897,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20538,7 +20910,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *GetStep) GetId() string {
@@ -20579,7 +20951,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20591,7 +20963,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20604,7 +20976,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -20685,7 +21057,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20697,7 +21069,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20710,7 +21082,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20823,7 +21195,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20835,7 +21207,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20848,7 +21220,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20892,7 +21264,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20904,7 +21276,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20917,7 +21289,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20958,7 +21330,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20970,7 +21342,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20983,7 +21355,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -21054,7 +21426,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21066,7 +21438,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21079,7 +21451,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Step) GetId() string {
@@ -21423,7 +21795,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21435,7 +21807,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21448,7 +21820,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{224}
+	return file_farm_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -22003,7 +22375,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xbc\a\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xdc\a\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -22031,7 +22403,9 @@ const file_farm_proto_rawDesc = "" +
 	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12\x13\n" +
 	"\x04from\x18\x9e\x13 \x03(\tR\x04from\x12\x1a\n" +
 	"\bfrom_all\x18\x9f\x13 \x03(\tR\afromAll\x12\x15\n" +
-	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x1a8\n" +
+	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x12\x1e\n" +
+	"\n" +
+	"input_type\x18\xa1\x13 \x01(\fR\tinputType\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -22811,7 +23185,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\xf5\x04\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xba\x05\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -22831,7 +23205,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\x124\n" +
 	"\vidle_drafts\x18\xd8\t \x03(\v2\x12.farm.v1.DraftNameR\n" +
 	"idleDrafts\x12+\n" +
-	"\x06pieces\x18\xec\t \x03(\v2\x12.farm.v1.WavePieceR\x06pieces\"3\n" +
+	"\x06pieces\x18\xec\t \x03(\v2\x12.farm.v1.WavePieceR\x06pieces\x12C\n" +
+	"\x10product_requests\x18\xed\t \x03(\v2\x17.farm.v1.ProductRequestR\x0fproductRequests\"3\n" +
 	"\tWavePiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04rest\x18\x02 \x01(\x04R\x04rest\"C\n" +
@@ -23007,7 +23382,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
 	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xce\x04\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\x84\x05\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -23023,13 +23398,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04pace\x12\x1c\n" +
 	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendRead\x12:\n" +
 	"\rdropped_draft\x18\xd8\t \x01(\v2\x12.farm.v1.DraftNameH\x00R\fdroppedDraft\x12+\n" +
-	"\x05piece\x18\xec\t \x01(\v2\x12.farm.v1.WavePieceH\x00R\x05pieceB\x04\n" +
+	"\x05piece\x18\xec\t \x01(\v2\x12.farm.v1.WavePieceH\x00R\x05piece\x124\n" +
+	"\bproducts\x18\xed\t \x01(\v2\x15.farm.v1.ProductReplyH\x00R\bproductsB\x04\n" +
 	"\x02do\"p\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x9d\x0e\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xc3\x0e\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -23099,7 +23475,35 @@ const file_farm_proto_rawDesc = "" +
 	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
 	"knowsSteps\x12+\n" +
-	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\"\x9b\x03\n" +
+	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\x12$\n" +
+	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\"\xbb\x01\n" +
+	"\x04Feed\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
+	"\acreated\x18\x02 \x01(\x03R\acreated\x12\x10\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\x12\x16\n" +
+	"\x06shared\x18\x04 \x01(\bR\x06shared\x12\x14\n" +
+	"\x05first\x18\x05 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\x04R\x05count\x121\n" +
+	"\bproducts\x18\a \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\xc4\x02\n" +
+	"\fProductRange\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\rR\x05count\x12(\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12*\n" +
+	"\aresults\x18\x03 \x01(\v2\x10.farm.v1.OutcomeR\aresults\x124\n" +
+	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x14\n" +
+	"\x05index\x18\x05 \x01(\rR\x05index\x12\x18\n" +
+	"\apartial\x18\x06 \x01(\bR\apartial\x12\x1b\n" +
+	"\tis_output\x18\a \x01(\bR\bisOutput\x12'\n" +
+	"\x05files\x18\b \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1c\n" +
+	"\tdiscarded\x18\t \x01(\tR\tdiscarded\"\x80\x01\n" +
+	"\x0eProductRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x12\n" +
+	"\x04feed\x18\x04 \x01(\rR\x04feed\x12\x14\n" +
+	"\x05first\x18\x05 \x01(\x04R\x05first\"Y\n" +
+	"\fProductReply\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
+	"\bproducts\x18\x02 \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\x9b\x03\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -23519,7 +23923,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 236)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 240)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23700,69 +24104,73 @@ var file_farm_proto_goTypes = []any{
 	(*Instruction)(nil),       // 176: farm.v1.Instruction
 	(*Welcome)(nil),           // 177: farm.v1.Welcome
 	(*Assign)(nil),            // 178: farm.v1.Assign
-	(*StepPlace)(nil),         // 179: farm.v1.StepPlace
-	(*Dependency)(nil),        // 180: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 181: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 182: farm.v1.TimerChange
-	(*Misfit)(nil),            // 183: farm.v1.Misfit
-	(*Load)(nil),              // 184: farm.v1.Load
-	(*Shared)(nil),            // 185: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 186: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 187: farm.v1.Stamp
-	(*Access)(nil),            // 188: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 189: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 190: farm.v1.Commit
-	(*ReadVariables)(nil),     // 191: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 192: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 193: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 194: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 195: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 196: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 197: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 198: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 199: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 200: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 201: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 202: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 203: farm.v1.TrustReply
-	(*Security)(nil),          // 204: farm.v1.Security
-	(*Token)(nil),             // 205: farm.v1.Token
-	(*CreateToken)(nil),       // 206: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 207: farm.v1.ListTokens
-	(*TokenList)(nil),         // 208: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 209: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 210: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 211: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 212: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 213: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 214: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 215: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 216: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 217: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 218: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 219: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 220: farm.v1.BackupData
-	(*OpenStep)(nil),          // 221: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 222: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 223: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 224: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 225: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 226: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 227: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 228: farm.v1.ListLoops
-	(*Step)(nil),              // 229: farm.v1.Step
-	(*LoopList)(nil),          // 230: farm.v1.LoopList
-	nil,                       // 231: farm.v1.Work.ArgsEntry
-	nil,                       // 232: farm.v1.Work.FilesEntry
-	nil,                       // 233: farm.v1.Submit.ResourcesEntry
-	nil,                       // 234: farm.v1.JobSpec.FilesEntry
-	nil,                       // 235: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 236: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 237: farm.v1.Overview.TasksEntry
-	nil,                       // 238: farm.v1.TaskWork.FilesEntry
-	nil,                       // 239: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 240: farm.v1.Resources.CountedEntry
-	nil,                       // 241: farm.v1.Step.ObstaclesEntry
+	(*Feed)(nil),              // 179: farm.v1.Feed
+	(*ProductRange)(nil),      // 180: farm.v1.ProductRange
+	(*ProductRequest)(nil),    // 181: farm.v1.ProductRequest
+	(*ProductReply)(nil),      // 182: farm.v1.ProductReply
+	(*StepPlace)(nil),         // 183: farm.v1.StepPlace
+	(*Dependency)(nil),        // 184: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 185: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 186: farm.v1.TimerChange
+	(*Misfit)(nil),            // 187: farm.v1.Misfit
+	(*Load)(nil),              // 188: farm.v1.Load
+	(*Shared)(nil),            // 189: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 190: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 191: farm.v1.Stamp
+	(*Access)(nil),            // 192: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 193: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 194: farm.v1.Commit
+	(*ReadVariables)(nil),     // 195: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 196: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 197: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 198: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 199: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 200: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 201: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 202: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 203: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 204: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 205: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 206: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 207: farm.v1.TrustReply
+	(*Security)(nil),          // 208: farm.v1.Security
+	(*Token)(nil),             // 209: farm.v1.Token
+	(*CreateToken)(nil),       // 210: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 211: farm.v1.ListTokens
+	(*TokenList)(nil),         // 212: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 213: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 214: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 215: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 216: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 217: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 218: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 219: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 220: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 221: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 222: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 223: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 224: farm.v1.BackupData
+	(*OpenStep)(nil),          // 225: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 226: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 227: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 228: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 229: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 230: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 231: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 232: farm.v1.ListLoops
+	(*Step)(nil),              // 233: farm.v1.Step
+	(*LoopList)(nil),          // 234: farm.v1.LoopList
+	nil,                       // 235: farm.v1.Work.ArgsEntry
+	nil,                       // 236: farm.v1.Work.FilesEntry
+	nil,                       // 237: farm.v1.Submit.ResourcesEntry
+	nil,                       // 238: farm.v1.JobSpec.FilesEntry
+	nil,                       // 239: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 240: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 241: farm.v1.Overview.TasksEntry
+	nil,                       // 242: farm.v1.TaskWork.FilesEntry
+	nil,                       // 243: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 244: farm.v1.Resources.CountedEntry
+	nil,                       // 245: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -23783,10 +24191,10 @@ var file_farm_proto_depIdxs = []int32{
 	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	109, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	115, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	221, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	222, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	223, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	228, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	225, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	226, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	227, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	232, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	51,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -23797,8 +24205,8 @@ var file_farm_proto_depIdxs = []int32{
 	56,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	57,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	58,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	191, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	190, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	195, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	194, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	60,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	63,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	67,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -23828,16 +24236,16 @@ var file_farm_proto_depIdxs = []int32{
 	77,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	78,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	206, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	207, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	209, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	211, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	210, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	212, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	215, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	216, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	217, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	218, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	210, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	211, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	213, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	215, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	214, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	216, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	219, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	220, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	221, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	222, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	131, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	132, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
@@ -23850,10 +24258,10 @@ var file_farm_proto_depIdxs = []int32{
 	91,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	93,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	116, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	229, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	230, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	233, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	234, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	110, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	192, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	196, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	111, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	112, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	113, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -23870,22 +24278,22 @@ var file_farm_proto_depIdxs = []int32{
 	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	142, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	204, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	208, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	213, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	208, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	212, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	217, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
 	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
-	231, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	235, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	232, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	236, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	88,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
 	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
 	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	233, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	237, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
 	167, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
 	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -23912,9 +24320,9 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 144: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
 	62,  // 145: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	64,  // 146: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	234, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	238, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	167, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	235, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	239, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	65,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	2,   // 151: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
 	66,  // 152: farm.v1.Here.folder:type_name -> farm.v1.FileID
@@ -23929,7 +24337,7 @@ var file_farm_proto_depIdxs = []int32{
 	80,  // 161: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	15,  // 162: farm.v1.Task.options:type_name -> farm.v1.Submit
 	166, // 163: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	236, // 164: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	240, // 164: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	13,  // 165: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	14,  // 166: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	83,  // 167: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
@@ -23952,7 +24360,7 @@ var file_farm_proto_depIdxs = []int32{
 	79,  // 184: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	79,  // 185: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	94,  // 186: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	237, // 187: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	241, // 187: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	97,  // 188: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	98,  // 189: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	98,  // 190: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -23965,7 +24373,7 @@ var file_farm_proto_depIdxs = []int32{
 	102, // 197: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	158, // 198: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	12,  // 199: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	238, // 200: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	242, // 200: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	167, // 201: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	107, // 202: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	108, // 203: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
@@ -23976,7 +24384,7 @@ var file_farm_proto_depIdxs = []int32{
 	165, // 208: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	114, // 209: farm.v1.History.versions:type_name -> farm.v1.Version
 	79,  // 210: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	239, // 211: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	243, // 211: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
 	79,  // 212: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
 	64,  // 213: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	73,  // 214: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
@@ -23988,12 +24396,12 @@ var file_farm_proto_depIdxs = []int32{
 	133, // 220: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	142, // 221: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	41,  // 222: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	204, // 223: farm.v1.Status.security:type_name -> farm.v1.Security
+	208, // 223: farm.v1.Status.security:type_name -> farm.v1.Security
 	129, // 224: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	126, // 225: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	127, // 226: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	141, // 227: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	194, // 228: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	198, // 228: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	130, // 229: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	134, // 230: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
 	157, // 231: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
@@ -24013,137 +24421,146 @@ var file_farm_proto_depIdxs = []int32{
 	153, // 245: farm.v1.FromWorker.use:type_name -> farm.v1.Use
 	150, // 246: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
 	149, // 247: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	166, // 248: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 249: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	166, // 250: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	154, // 251: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	162, // 252: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	162, // 253: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	157, // 254: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	240, // 255: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 256: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	165, // 257: farm.v1.Complete.put:type_name -> farm.v1.Item
-	82,  // 258: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 259: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	182, // 260: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	183, // 261: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	188, // 262: farm.v1.Complete.access:type_name -> farm.v1.Access
-	164, // 263: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	166, // 264: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	158, // 265: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	166, // 266: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	166, // 267: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	168, // 268: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	166, // 269: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	166, // 270: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	166, // 271: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	166, // 272: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	166, // 273: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 274: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 275: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 276: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	176, // 277: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	177, // 278: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	178, // 279: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	162, // 280: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	162, // 281: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	162, // 282: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	162, // 283: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	152, // 284: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	177, // 285: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	150, // 286: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	149, // 287: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	64,  // 288: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	184, // 289: farm.v1.Assign.load:type_name -> farm.v1.Load
-	185, // 290: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	166, // 291: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	180, // 292: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	181, // 293: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	157, // 294: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	167, // 295: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	179, // 296: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	166, // 297: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	165, // 298: farm.v1.Load.items:type_name -> farm.v1.Item
-	186, // 299: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	162, // 300: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	187, // 301: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	165, // 302: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	187, // 303: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	189, // 304: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 305: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	165, // 306: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	188, // 307: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 308: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	187, // 309: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	187, // 310: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	193, // 311: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	110, // 312: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 313: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	194, // 314: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	194, // 315: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 316: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 317: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	205, // 318: farm.v1.Security.token:type_name -> farm.v1.Token
-	205, // 319: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	205, // 320: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	214, // 321: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 322: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 323: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	224, // 324: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	226, // 325: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	227, // 326: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	166, // 327: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	226, // 328: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	225, // 329: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	241, // 330: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	79,  // 331: farm.v1.Step.failed:type_name -> farm.v1.Task
-	229, // 332: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	229, // 333: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 334: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 335: farm.v1.Farm.One:input_type -> farm.v1.Call
-	144, // 336: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	219, // 337: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	148, // 338: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	159, // 339: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	161, // 340: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	169, // 341: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	171, // 342: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	173, // 343: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	135, // 344: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	173, // 345: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	137, // 346: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	139, // 347: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	195, // 348: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	196, // 349: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	200, // 350: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	197, // 351: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	198, // 352: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	202, // 353: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 354: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 355: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	145, // 356: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	220, // 357: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	175, // 358: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	160, // 359: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	161, // 360: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	170, // 361: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	172, // 362: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	174, // 363: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	136, // 364: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	174, // 365: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	138, // 366: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	140, // 367: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	133, // 368: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	201, // 369: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	201, // 370: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	201, // 371: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	199, // 372: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	203, // 373: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	354, // [354:374] is the sub-list for method output_type
-	334, // [334:354] is the sub-list for method input_type
-	334, // [334:334] is the sub-list for extension type_name
-	334, // [334:334] is the sub-list for extension extendee
-	0,   // [0:334] is the sub-list for field type_name
+	181, // 248: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
+	166, // 249: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 250: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	166, // 251: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	154, // 252: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	162, // 253: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	162, // 254: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	157, // 255: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	244, // 256: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 257: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	165, // 258: farm.v1.Complete.put:type_name -> farm.v1.Item
+	82,  // 259: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 260: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	186, // 261: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	187, // 262: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	192, // 263: farm.v1.Complete.access:type_name -> farm.v1.Access
+	164, // 264: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	166, // 265: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	158, // 266: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	166, // 267: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	166, // 268: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	168, // 269: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	166, // 270: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	166, // 271: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	166, // 272: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	166, // 273: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	166, // 274: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 275: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 276: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 277: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	176, // 278: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	177, // 279: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	178, // 280: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	162, // 281: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	162, // 282: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	162, // 283: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	162, // 284: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	152, // 285: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	177, // 286: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	150, // 287: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	149, // 288: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	182, // 289: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
+	64,  // 290: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	188, // 291: farm.v1.Assign.load:type_name -> farm.v1.Load
+	189, // 292: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	166, // 293: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	184, // 294: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	185, // 295: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	157, // 296: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	167, // 297: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	183, // 298: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	179, // 299: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
+	180, // 300: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	81,  // 301: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	82,  // 302: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	166, // 303: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	166, // 304: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	180, // 305: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	166, // 306: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	165, // 307: farm.v1.Load.items:type_name -> farm.v1.Item
+	190, // 308: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	162, // 309: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	191, // 310: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	165, // 311: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	191, // 312: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	193, // 313: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 314: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	165, // 315: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	192, // 316: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 317: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	191, // 318: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	191, // 319: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	197, // 320: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	110, // 321: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 322: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	198, // 323: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	198, // 324: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 325: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 326: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	209, // 327: farm.v1.Security.token:type_name -> farm.v1.Token
+	209, // 328: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	209, // 329: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	218, // 330: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 331: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 332: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	228, // 333: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	230, // 334: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	231, // 335: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	166, // 336: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	230, // 337: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	229, // 338: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	245, // 339: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	79,  // 340: farm.v1.Step.failed:type_name -> farm.v1.Task
+	233, // 341: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	233, // 342: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 343: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 344: farm.v1.Farm.One:input_type -> farm.v1.Call
+	144, // 345: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	223, // 346: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	148, // 347: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	159, // 348: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	161, // 349: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	169, // 350: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	171, // 351: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	173, // 352: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	135, // 353: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	173, // 354: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	137, // 355: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	139, // 356: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	199, // 357: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	200, // 358: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	204, // 359: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	201, // 360: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	202, // 361: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	206, // 362: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 363: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 364: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	145, // 365: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	224, // 366: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	175, // 367: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	160, // 368: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	161, // 369: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	170, // 370: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	172, // 371: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	174, // 372: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	136, // 373: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	174, // 374: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	138, // 375: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	140, // 376: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	133, // 377: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	205, // 378: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	205, // 379: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	205, // 380: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	203, // 381: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	207, // 382: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	363, // [363:383] is the sub-list for method output_type
+	343, // [343:363] is the sub-list for method input_type
+	343, // [343:343] is the sub-list for extension type_name
+	343, // [343:343] is the sub-list for extension extendee
+	0,   // [0:343] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -24285,15 +24702,16 @@ func file_farm_proto_init() {
 		(*Instruction_EndRead)(nil),
 		(*Instruction_DroppedDraft)(nil),
 		(*Instruction_Piece)(nil),
+		(*Instruction_Products)(nil),
 	}
-	file_farm_proto_msgTypes[189].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[193].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   236,
+			NumMessages:   240,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
