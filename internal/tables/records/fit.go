@@ -136,6 +136,7 @@ type fitter struct {
 
 	strict, partial bool   // as in ReaderOptions
 	setsPrivate     bool   // likewise
+	isProduct       bool   // the record is a result of an earlier job, see Products
 	hasPositions    bool   // Record.Line is the position of an input, from 0
 	skipsUnfitKeys  bool   // a key that has only the words of a field stays unread if its value does not fit
 	skipNote        string // if the current key is such a key: the format of its note

@@ -130,7 +130,7 @@ func (f *fitter) refuseGap(what string, t *Type) []byte {
 	cause := (&noValueError{what + f.where(), t}).Error()
 	for _, s := range slices.Backward(f.path) {
 		if s.isField {
-			return f.refuse(t, cause+", or "+zeroAdvice(keyText(s.key)))
+			return f.refuse(t, cause+", or "+f.zeroAdvice(keyText(s.key)))
 		}
 	}
 	return f.refuse(t, cause)
@@ -190,7 +190,7 @@ func (f *fitter) checkMissingKeys(t *Type, keys, values [][]byte, fields []*Fiel
 	}
 	names, list := keysOf(joinMembers([]byte("{}"), keys, values))
 	missing := slices.Concat(absent, gaps)
-	cause = fmt.Sprintf("does not fit%s: %s; %s", f.where(), t.describeLack("key", missing, names), zeroAdvice(missing...))
+	cause = fmt.Sprintf("does not fit%s: %s; %s", f.where(), t.describeLack("key", missing, names), f.zeroAdvice(missing...))
 	if fillsNone && list != "" {
 		cause = fmt.Sprintf("does not fit: %s; if the records are the list under %s, give farm only this list, as with jq", t.describeLack("key", missing, names), quote(list))
 	}
