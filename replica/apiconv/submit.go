@@ -66,6 +66,9 @@ func AddMapSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
 		c.Options = &scheduler.TaskOptions{}
 	}
 	c.Options.Span = scheduler.Span{First: work.First, Count: uint64(n)}
+	if j.Stage != nil && j.Stage.Earlier[0].Use != scheduler.AfterAll { // an earlier worker would run the task with its bare inputs
+		c.Options.Needs = kinds.WithLevel(c.Options.Needs, kinds.ProductsLevel)
+	}
 }
 
 // The scheduler has some options in its commands and records, and the others in TaskOptions. It has

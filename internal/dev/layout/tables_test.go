@@ -12,7 +12,7 @@ type place struct {
 func shared(more ...string) []string {
 	return append(more, "api", "internal/chunk/...", "internal/credential", "internal/base/...", "internal/nsimport", "internal/resources/...",
 		"internal/taskopts/...", "internal/wire/...", "internal/work/...", "internal/command/...",
-		"internal/run/checkpoint", "internal/run/jobcode", "internal/run/overlay", "internal/run/subtask")
+		"internal/run/arguments", "internal/run/checkpoint", "internal/run/jobcode", "internal/run/overlay", "internal/run/subtask")
 }
 
 // front is the folder of the interfaces. They serve the command, but know nothing of its flags.
@@ -55,6 +55,7 @@ var groups = []place{
 	{pkg: "internal/chunk/chunkdir", uses: []string{"internal/chunk", "internal/base/sys/..."}},
 	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/label"}},
+	{pkg: "internal/run/arguments", uses: []string{"internal/tables/records", "internal/command/argv", "internal/wire/...", "internal/base/text/plainjson"}},
 	{pkg: "internal/run/checkpoint", uses: []string{"namespace/value"}},
 	{pkg: "internal/run/jobcode", uses: shared("internal/tables/records", "namespace", "engine/cell")},
 	{pkg: "internal/run/subtask", uses: shared("namespace", "engine/cell")},
@@ -107,9 +108,9 @@ var places = []place{
 	{pkg: "namespace/value/internal/codec", uses: valuePart(), tests: valuePart("valuetest", "valuejson", "gotypes")},
 	{pkg: "namespace/value/internal/gotypes", uses: valuePart("codec", "track", "valuejson"), tests: valuePart("valuetest")},
 	{pkg: "namespace/value/internal/...", uses: valuePart("codec"), tests: valuePart("valuetest", "gotypes")},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/work/round", "internal/program/numbers", "internal/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/command/argv", "internal/base/text/plainjson", "internal/base/text/jsonfields", "internal/base/text/directjson", "internal/base/userpackage", "internal/run/checkpoint", "internal/work/finding", "internal/tables/records", "internal/run/subtask", "internal/base/sys/watchdog", "internal/base/sys/headroom"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/work/round", "internal/program/numbers", "internal/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/wire/exact", "internal/run/arguments", "internal/taskopts", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/command/argv", "internal/base/text/plainjson", "internal/base/text/jsonfields", "internal/base/text/directjson", "internal/base/userpackage", "internal/run/checkpoint", "internal/work/finding", "internal/tables/records", "internal/run/subtask", "internal/base/sys/watchdog", "internal/base/sys/headroom"}},
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
-	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild", "internal/leaderstream/uplink"}},
+	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "internal/tables/records", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild", "internal/leaderstream/uplink"}},
 	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/memnode", "scheduler"), tests: []string{"tasks/...", "replica"}},
 	{pkg: "tasks/...", uses: shared("tasks/...", "internal/program/unsent", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol", "internal/run/program/deploycheck", "internal/program/schema")},

@@ -78,7 +78,7 @@ func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatU
 
 const levelPrefix = "level:"
 
-// Some work has the need level:N, which every worker meets. Such needs are a part of stored tasks, schedules and
+// Some work has the need level:N, which every worker meets below level 12. Such needs are a part of stored tasks, schedules and
 // deployments: nodes recognize work by some of them, and compare the others when a request is repeated. So these
 // numbers never change.
 const (
@@ -92,6 +92,7 @@ const (
 	RepliesLevel     = 8  // a request or its reply, and a deployed program with replies or named timers
 	OwnSlotsLevel    = 8  // a deployment with slots
 	EngineLevel      = 10 // a task with a default engine
+	ProductsLevel    = 12 // a task that gets products of earlier jobs; workers with handlers announce it too
 )
 
 // IsLevel reports whether a capability names a feature level.

@@ -221,7 +221,22 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 			return err
 		}
 	}
+	x.answerProductRequests(m.ProductRequests)
 	return x.handleCheckpoints(m.Checkpoints)
+}
+
+// answerProductRequests sends a page for each request. Log entries can pass between two pages.
+func (x *session) answerProductRequests(requests []*api.ProductRequest) {
+	for _, q := range requests {
+		x.d.mu.Lock()
+		holds := x.Holds(q.Task, q.Attempt)
+		x.d.mu.Unlock()
+		reply := &api.ProductReply{Number: q.Number}
+		if holds {
+			x.d.store.FSM.View(func(s *scheduler.State) { reply.Products = x.Products(s, q) })
+		}
+		x.Push(&api.Instruction{Do: &api.Instruction_Products{Products: reply}})
+	}
 }
 
 // dropForeignOutput removes output and progress of tasks that a worker with a token does not have. It also removes those of
