@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"farm/internal/run/arguments"
 )
 
 // Items is the durable form of a namespace. The package documentation describes keys and values.
@@ -167,6 +169,8 @@ type Run struct {
 	// run. An element is empty if the JSON is exact. InputType is the Go type of these results.
 	Encoded   [][]byte `json:"encoded,omitempty"`
 	InputType string   `json:"inputType,omitempty"`
+	// Stage, unless it is nil, means that Inputs are no JSON, but the packed products of earlier jobs.
+	Stage *arguments.Stage `json:"-"`
 	// Message makes one call, whose arguments are Inputs and Encoded.
 	Message bool `json:"message,omitempty"`
 	// Strict refuses inputs with unknown fields or with arrays of another length than the

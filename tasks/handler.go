@@ -36,6 +36,7 @@ type handler struct {
 	call       HandlerFunc
 	resultType string        // Go type of the result
 	maxSilence time.Duration // longest silence, from StuckAfter; 0 for no limit
+	stage      stageInput    // how it takes the products of earlier jobs
 
 	lastFailure func(ctx context.Context, input json.RawMessage, err error) // function from OnLastFailure, or nil
 	logLoss     func(ctx context.Context, result any)                       // of a declared handler, or nil
@@ -71,7 +72,7 @@ func OnLastFailure(fn func(ctx context.Context, input json.RawMessage, err error
 
 // newHandler returns a handler that calls fn with the decoded input.
 func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, error)) *handler {
-	h := &handler{name: name, resultType: typeName[Out]()}
+	h := &handler{name: name, resultType: typeName[Out](), stage: stageInputOf[In]()}
 	h.call = func(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
 		var in In
 		if err := decodeInput(input, &in); err != nil {

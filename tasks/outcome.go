@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/leaderstream"
+	"farm/internal/work/product"
 )
 
 // Limits of the report on an attempt. The farm accepts reports of this size.
@@ -54,7 +55,11 @@ func callHandler(a *assignment, out *outcome) {
 		a.runner.warnings.Error("a handler panicked", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler,
 			"panic", text.Clip(what, maxErrorText), "stack", out.stack)
 	}()
-	value, err := a.handler.call(a.ctx, a.input)
+	var value json.RawMessage
+	err := a.readProducts()
+	if err == nil {
+		value, err = a.handler.call(a.ctx, a.input)
+	}
 	returned = true
 	*out = outcome{value: value, typ: a.handler.resultType, err: err}
 	if e := out.snoozed(); e != nil {
@@ -140,6 +145,7 @@ func (o outcome) ending(a *assignment) api.Ending {
 func (o outcome) failure(a *assignment) *api.TaskError {
 	kind, message := "error", o.err.Error()
 	var p *panicError
+	var lacking product.Error
 	switch {
 	case errors.Is(a.cause, ErrCancelled):
 		kind, message = "cancelled", "cancelled"
@@ -149,6 +155,8 @@ func (o outcome) failure(a *assignment) *api.TaskError {
 		kind, message = "stuck", fmt.Sprintf("it gave no sign of life for %v", a.handler.maxSilence)
 	case errors.As(o.err, &p):
 		kind = "panic"
+	case errors.As(o.err, &lacking):
+		kind = lacking.Kind
 	case errors.Is(o.err, ErrInvalid):
 		kind = "invalid"
 	}

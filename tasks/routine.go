@@ -107,7 +107,7 @@ func (r *runner) execute(e *routine, a *assignment) {
 // not retry the task.
 func (r *runner) lastFailure(a *assignment, out outcome) {
 	fn := a.handler.lastFailure
-	if fn == nil || out.err == nil || !r.finalFailure(a, out) {
+	if fn == nil || out.err == nil || a.lacksInput || !r.finalFailure(a, out) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.ctx), r.options.Grace)

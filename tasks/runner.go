@@ -55,6 +55,7 @@ type assignment struct {
 	cause       error // reason why the worker ended the context; nil if it has not
 	handler     *handler
 	input       json.RawMessage
+	lacksInput  bool            // the products of earlier jobs have not become its input, so the handler has not run
 	visible     *Attempt        // the attempt as the handler sees it
 	interrupted time.Time       // when the worker ended the context; zero if it has not
 	seenIdle    bool            // a test has seen that the handler only waits, see mayCompute
@@ -96,6 +97,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config)
 	link.Patience, link.Offers = o.Patience, o.offer()
 	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
 	link.LogAbsence = true
+	link.Has = kinds.WithLevel(link.Has, kinds.ProductsLevel)
 	r.id = timeskip.ID{Name: link.ID, Incarnation: link.Incarnation}
 	r.agent = agent.New(link)
 	r.agent.Add(r)

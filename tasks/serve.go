@@ -172,7 +172,7 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 		return fmt.Errorf("serve: %w", err)
 	}
 	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: newLeaderDialer(c.conn, o.Logger).dial, Echo: true,
-		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.Context().Done()})
+		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.Context().Done(), GetChunks: c.conn.GetChunks})
 	r.client = c
 	if silent {
 		r.warnings = slog.Default()

@@ -134,7 +134,8 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 	if err := sandbox.MakeWorkRoot(allowed.root); err != nil {
 		return err
 	}
-	dirConfig := workdir.Config{CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log, Download: w.agent.Download}
+	dirConfig := workdir.Config{CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log, Download: w.agent.Download,
+		DownloadAll: w.agent.DownloadAll}
 	dirConfig.MakeParent = func() error { return sandbox.MakeWorkRoot(allowed.root) }
 	// The worker takes the first directory that is free, and with it the cache and the remains of an earlier one.
 	for n, err := 1, workdir.ErrInUse; err != nil; n++ {

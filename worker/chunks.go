@@ -15,6 +15,7 @@ import (
 	"farm/internal/run/agent"
 	"farm/internal/wire/bulk"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -50,6 +51,11 @@ const maxPlainDelta = 1 << 20
 // false and res is its result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
 	in := cr.attempt.Assign
+	if len(in.Feeds) > 0 {
+		if res, ok := e.fetchProducts(p, cr); !ok {
+			return res, false
+		}
+	}
 	arguments := in.GetAttached().GetInput()
 	if arguments == nil && in.LargeResult == nil && len(in.After) == 0 {
 		return res, true
@@ -83,6 +89,23 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 		cr.request.results = putItem(cr.request.results, d.Task, o.Value)
 	}
 	return res, true
+}
+
+// fetchProducts is fetchInputs for the products of earlier jobs, which replace the inputs of a stage.
+func (e *cellExecutor) fetchProducts(p *process, cr *childRequest) (res result, ready bool) {
+	a, req := cr.attempt, cr.request
+	list, err := e.Agent.ReadArguments(cr.wanted, a.Attempt, agent.Wanted{Results: true})
+	if err == nil {
+		req.inputs, req.stage, req.fit, a.Refused = list.Inputs, &list.Stage, false, list.Refused
+		return res, true
+	}
+	if reason := p.link.End(); reason != subprocess.NotInterrupted {
+		return result{interruption: reason}, false
+	}
+	if headroom.IsRefusal(err) {
+		return p.lackMemory(err, false), false
+	}
+	return result{response: &response{failure: cmp.Or(runner.Blame(err), outcome.FailureOf(outcome.Internal, err, false))}}, false
 }
 
 // fetch fetches a large result or message for a task. It repeats failed transfers until the

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"hash/maphash"
 	"maps"
 
@@ -163,6 +164,9 @@ func (c *child) Start(a *attempts.Attempt) {
 	e.limitIdleMemory()
 	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
 	cr.inKeeper = a.Keeper() != nil
+	if len(a.Assign.Feeds) > 0 {
+		cr.wanted, c.stopReading = context.WithCancel(context.Background())
+	}
 	if req.mode != loadAll {
 		cr.held = c.held
 	}
@@ -190,10 +194,17 @@ func hasChunks(items map[string]*attempts.LargeItem) bool {
 }
 
 // Cancel implements agent.Execution.
-func (c *child) Cancel() { c.process.link.Interrupt(subprocess.Stopped) }
+func (c *child) Cancel() { c.interrupt(subprocess.Stopped) }
 
 // Discard implements agent.Execution.
-func (c *child) Discard() { c.process.link.Interrupt(subprocess.Discarded) }
+func (c *child) Discard() { c.interrupt(subprocess.Discarded) }
+
+func (c *child) interrupt(reason subprocess.Interruption) {
+	c.process.link.Interrupt(reason)
+	if c.stopReading != nil {
+		c.stopReading()
+	}
+}
 
 // loadInto chooses the cheapest way to load a namespace into a child, adds it to the
 // request, and assigns the child to the namespace.

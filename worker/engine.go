@@ -135,7 +135,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		Engine:  e.engineFor(req),
 		Discard: req.namespace == "",
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
-		Imports: req.imports, Omitted: e.omitted, Message: req.message, Fit: req.fit, YieldAfter: req.yieldAfter,
+		Imports: req.imports, Omitted: e.omitted, Message: req.message, Fit: req.fit, YieldAfter: req.yieldAfter, Stage: req.stage,
 	}
 	r.Task.CPUs, r.Task.Memory, r.Task.Resources = req.allotment.cpus, req.allotment.memory, req.units
 	r.Task.Round, r.Task.Position, r.Task.Group = req.place.Round, req.place.Position, req.place.Group

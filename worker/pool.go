@@ -35,6 +35,8 @@ type child struct {
 	held             int64 // bytes, as measured after its last attempt
 	supplement       int64 // for these bytes, see subprocess.Supplement
 	keeping
+
+	stopReading func() // ends childRequest.wanted of its last attempt with feeds; can be nil
 }
 
 const (

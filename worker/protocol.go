@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/nsimport"
 	"farm/internal/run/agent/attempts"
+	"farm/internal/run/arguments"
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
@@ -143,6 +144,8 @@ type request struct {
 	engine        string // engine for the source and the call; a fold uses it only in an empty namespace
 	defaultEngine string // see api.Work.DefaultEngine
 
+	stage *arguments.Stage // nil unless the inputs are products of earlier jobs
+
 	yieldAfter time.Duration // see package batches
 
 	further   []letter // see letters.go
@@ -155,7 +158,7 @@ type request struct {
 // valueBytes returns the size of the values in the frame of the request.
 func (req *request) valueBytes() int {
 	n := len(req.value) + subprocess.BlobBytes(req.inputs...) + frame.CopiedBytes(req.encoded)
-	return n + req.smallItemBytes() + itemBytes(req.files) + itemBytes(req.results)
+	return n + req.stage.Size() + req.smallItemBytes() + itemBytes(req.files) + itemBytes(req.results)
 }
 
 // smallItemBytes returns the size of the items in the frame of the request.
@@ -216,7 +219,7 @@ func (req *request) append(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendBool(b, req.mustCollect)
 	b = wire.AppendBool(b, req.omitsJSON)
 	b = appendLetters(frame.AppendStrings(b, req.receivers), req.further, g)
-	b = frame.AppendMap(b, req.units, frame.AppendStrings)
+	b = frame.AppendMap(req.stage.Append(b), req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
 }
@@ -249,6 +252,7 @@ func readRequest(body []byte) (*request, error) {
 	req.mustCollect = r.Bool()
 	req.omitsJSON = r.Bool()
 	req.receivers, req.further = frame.ReadStrings(r), readLetters(r)
+	req.stage = arguments.ReadStage(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
 	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)

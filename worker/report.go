@@ -260,6 +260,7 @@ type childRequest struct {
 	check   *sourceCheck    // nil for an attempt
 	request *request
 	timeout time.Duration
+	wanted  context.Context // nil unless the attempt has feeds; it ends with an interruption
 
 	held, supplement int64           // of the child, for the namespace that it keeps
 	inKeeper         bool            // the child has changes of earlier attempts that the items lack

@@ -61,6 +61,7 @@ func New(cfg Setup) (*Worker, error) {
 		for level := uint64(firstAnnouncedLevel); level <= lastAnnouncedLevel; level++ {
 			c.Has = kinds.WithLevel(c.Has, level)
 		}
+		c.Has = kinds.WithLevel(c.Has, kinds.ProductsLevel)
 	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}

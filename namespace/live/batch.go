@@ -25,6 +25,7 @@ type batch struct {
 	results []ns.CallResult // their number is the index of the current input
 	mark    int             // number of tasks that were submitted before the current call
 	yield   yieldTimer
+	product *productInputs // nil unless the run has a Stage
 
 	// These fields belong to the instance of the engine.
 	outs   []*engineVar
@@ -60,6 +61,9 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		t.fitInputs(u)
 	}
 	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
+	if t.run.Stage != nil {
+		b.product = newProductInputs(&t.run, u)
+	}
 	b.findVars()
 	if t.run.YieldAfter > 0 {
 		b.yield.begin(t.run.YieldAfter, time.Since(began), len(u.Vars) > 0)
@@ -122,8 +126,11 @@ func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 	}
 	i := len(b.results)
 	err := b.runUnit(ctx, b.unit, i, func() error {
-		if b.setArgsDirectly(i) {
+		switch {
+		case b.setArgsDirectly(i):
 			return nil
+		case b.product != nil:
+			return b.setProducts(ctx, i)
 		}
 		return b.setArgs(ctx, b.unit, i)
 	})
@@ -169,6 +176,10 @@ func (b *batch) beginCall() {
 }
 
 func (b *batch) setArgsDirectly(i int) bool {
+	if b.product != nil {
+		input, err := b.product.at(i)
+		return err == nil && input.Exact == nil && b.args.Set(input.JSON)
+	}
 	return b.args != nil && b.encodedInput(i) == nil && b.args.Set(b.run.Inputs[i])
 }
 

@@ -615,6 +615,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	if t.FoldOf != "" {
 		addFoldInputs(s, t, a)
 	}
+	a.Feeds = feedsOf(s, t)
 	if !x.hasHandlers { // handlers read results and variables through the API
 		a.After = dependencies(s, t)
 		if t.IsTransaction() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
 	"farm/internal/resources/offer"
 	"farm/internal/run/agent/attempts"
@@ -58,8 +59,9 @@ type Config struct {
 	// Chunks transfers large values. If it is nil, reports must not have chunks, and the agent returns
 	// attempts in namespaces with large values.
 	Chunks     ChunkStore
-	ItemBytes  uint64 // greatest size of one large value of a namespace
-	CacheBytes int64  // memory for namespaces; if it is full, unused ones are removed
+	GetChunks  transfer.Get // lets Download work without Chunks; can be nil
+	ItemBytes  uint64       // greatest size of one large value of a namespace
+	CacheBytes int64        // memory for namespaces; if it is full, unused ones are removed
 	Drafts     attempts.DraftLimits
 }
 
@@ -79,6 +81,7 @@ type Agent struct {
 	uploadSignals [attempts.Lanes]chan struct{}
 	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
 	loads         loads
+	products      *productCache
 
 	mu        sync.Mutex // guards the fields below, and the state of the executors
 	tracker   *attempts.Tracker
@@ -107,6 +110,7 @@ type Agent struct {
 	ticker    ticker
 	account   account
 	absence   absence
+	pageCalls pageCalls
 
 	awaitsSlowRead bool // a timer will call passSlowReads
 }
@@ -118,7 +122,10 @@ func New(cfg Config) *Agent {
 	for lane := range g.uploadSignals {
 		g.uploadSignals[lane] = make(chan struct{}, 1)
 	}
-	g.attach = refuseToAttach
+	if cfg.Chunks != nil {
+		g.cfg.GetChunks = cfg.Chunks.Get
+	}
+	g.attach, g.products = refuseToAttach, newProductCache()
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
 	g.bookings = newBookings(cfg.Offers, cfg.Slots)
 	g.tracker.Limits = cfg.Drafts
@@ -241,6 +248,7 @@ func (g *Agent) tick(now time.Time) {
 	g.Dispatch()
 	g.mu.Unlock()
 	g.trim()
+	g.products.dropUnusedSince(now.Add(-productLifetime))
 	for _, s := range g.services {
 		s.Tick(now)
 	}

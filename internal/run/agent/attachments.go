@@ -17,14 +17,19 @@ func (g *Agent) Download(ctx context.Context, m *api.Manifest) io.ReadCloser {
 	return transfer.NewReader(ctx, g.getPatiently, m)
 }
 
+// DownloadAll is like Download for values that the caller reads one after the other. Small values share their requests.
+func (g *Agent) DownloadAll(ctx context.Context, values []*api.Manifest) *transfer.Reader {
+	return transfer.NewReader(ctx, g.getPatiently, values...)
+}
+
 // getPatiently implements transfer.Get.
 func (g *Agent) getPatiently(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	if g.cfg.Chunks == nil {
+	if g.cfg.GetChunks == nil {
 		return errors.New("the worker cannot read chunks")
 	}
 	for delay := TransferDelayMin; ; {
 		arrived := make(map[chunk.Hash]bool, len(hashes))
-		err := g.cfg.Chunks.Get(ctx, hashes, func(h chunk.Hash, b []byte) {
+		err := g.cfg.GetChunks(ctx, hashes, func(h chunk.Hash, b []byte) {
 			arrived[h] = true
 			have(h, b)
 		})

@@ -30,6 +30,12 @@
 //   - The scheduler accepts it only from the current attempt, and stores it with a hash of the stamps that the attempt
 //     has read (scheduler/checkpoint.go).
 //
+// # Products
+//
+// The task of a stage gets the results and files of earlier jobs. The first ones come with the assignment, and the
+// agent asks the leader for further pages (products.go). It keeps the pages and large results that other attempts
+// will need too (productcache.go), and collects them as the arguments of a function (arguments.go).
+//
 // # One lock
 //
 // An agent and its executors share one lock, so that one critical section ends an attempt and starts

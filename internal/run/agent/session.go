@@ -60,6 +60,8 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 			g.resume(w)
 		} else if p := i.GetPace(); p != nil {
 			g.setPace(p)
+		} else if r := i.GetProducts(); r != nil {
+			g.pageCalls.answer(r)
 		} else if !g.tracker.Handle(i, now) {
 			ok = false
 		}
@@ -99,6 +101,9 @@ func (g *Agent) resume(w *api.Welcome) {
 		g.sendDraining()
 	}
 	g.tracker.Resume()
+	for _, c := range g.pageCalls.waiting {
+		g.sendPageRequest(c.request)
+	}
 }
 
 func (g *Agent) setPace(w *api.Welcome) {

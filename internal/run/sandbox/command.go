@@ -36,7 +36,8 @@ type Command struct {
 	Umask *uint32
 
 	Grants         Grants        // those that the task has asked for
-	Stdout, Stderr *os.File      // nil discards the output; standard input is empty
+	Stdin          *os.File      // nil is empty; a command can open /dev/stdin only if the file is in one of its Folders
+	Stdout, Stderr *os.File      // nil discards the output
 	Memory         int64         // limit of Usage.Memory in bytes; 0: none
 	Grace          time.Duration // time between SIGTERM and SIGKILL
 	Linger         Linger

@@ -270,6 +270,10 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 		r.PassLock = len(access.ReadOnly) == 0 || !withinAny(realPath(cmd.Lock.Name()), access.ReadOnly)
 		output = append(output, int(cmd.Lock.Fd()))
 	}
+	if cmd.Stdin != nil {
+		r.HasInput = true
+		output = append(output, int(cmd.Stdin.Fd()))
+	}
 	err = p.link.send(order{Run: r}, output...)
 	runtime.KeepAlive(cmd)
 	if err != nil {

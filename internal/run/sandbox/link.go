@@ -24,7 +24,7 @@ type link struct {
 }
 
 // maxDescriptors is the greatest number of descriptors in one message.
-const maxDescriptors = 3
+const maxDescriptors = 4
 
 // newLink returns a link, and its other end for a child.
 func newLink() (*link, *os.File, error) {

@@ -21,13 +21,14 @@ import (
 
 // order is a message to a supervisor. It ignores Stop, Kill and Warn if no command runs.
 type order struct {
-	Run        *run // comes with the descriptors of standard output, standard error and any lock
+	Run        *run // comes with the descriptors of standard output, standard error, any lock and any standard input
 	Stop, Kill bool
 	Warn       syscall.Signal // see Tree.Warn
 	Audience   Audience
 
 	output [2]int
 	lock   int
+	input  int
 }
 
 // run is a Command without its files.
@@ -35,6 +36,7 @@ type run struct {
 	Argv, Env, Folders []string
 	Dir                string // working directory
 	HasLock, PassLock  bool   // there is a Command.Lock, and the command inherits it
+	HasInput           bool   // there is a Command.Stdin
 	HasUmask           bool
 	Umask              int
 	Memory             int64
@@ -157,6 +159,9 @@ func (s *supervisor) receiveOrders() {
 		if o.Run != nil && o.Run.HasLock {
 			o.lock = s.link.take()
 		}
+		if o.Run != nil && o.Run.HasInput {
+			o.input = s.link.take()
+		}
 		s.orders <- o
 	}
 }
@@ -167,6 +172,7 @@ type running struct {
 	family    family
 	output    [2]int
 	lock      int           // valid with HasLock
+	input     int           // without HasInput, it is the supervisor's own standard input, which is empty
 	started   chan struct{} // closed when the first process exists, or cannot start
 	first     int           // ID of that process, or 0
 	lingering chan struct{} // closed if the first process has ended before the others
@@ -179,7 +185,8 @@ type running struct {
 
 // run runs a command and reports its end. It returns false if the supervisor must end.
 func (s *supervisor) run(o order) (goOn bool) {
-	r := &running{run: o.Run, family: s.family, output: o.output, lock: o.lock, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
+	r := &running{run: o.Run, family: s.family, output: o.output, lock: o.lock, input: o.input,
+		started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
 	s.begin(r)
 	var last news
 	var grace, patience <-chan time.Time
@@ -352,6 +359,9 @@ func (r *running) live() {
 		})
 	}
 	_, _ = unix.Close(r.output[0]), unix.Close(r.output[1])
+	if r.HasInput {
+		_ = unix.Close(r.input)
+	}
 	r.first = first
 	close(r.started)
 	if err != nil {
@@ -372,10 +382,10 @@ func (r *running) count(used *syscall.Rusage) {
 }
 
 func (r *running) start() (pid int, err error) {
-	if min(r.output[0], r.output[1], r.lock) < 0 {
+	if min(r.output[0], r.output[1], r.lock, r.input) < 0 {
 		return 0, errors.New("the supervisor has not received the descriptors of the command")
 	}
-	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
+	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{uintptr(r.input), uintptr(r.output[0]), uintptr(r.output[1])},
 		Sys: childAttr(unix.SIGKILL)}
 	attr.Sys.Setpgid = true
 	if r.PassLock {

@@ -20,6 +20,7 @@ import (
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
+	"farm/internal/work/product"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
@@ -47,6 +48,7 @@ type execution struct {
 	folders inputFolders   // of the site, in the allocation of its job
 	mark    *os.File       // of here, until the command has started
 	line    *os.File       // see here.ClaimLine
+	stdin   *workdir.Stdin // nil unless the task belongs to a stage
 	// The packages in the worker's home folder, from userPythons and userLibraries.
 	pythons, libraries []string
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
@@ -144,6 +146,13 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	defer x.closeMark()
 	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links(),
 		Folders: a.Work.Folders, Attributes: a.Work.FileAttributes}
+	if len(a.Assign.Feeds) > 0 {
+		x.stdin = x.cfg.Dir.NewStdin()
+		defer x.stdin.Close()
+		if err := x.cfg.Dir.WithSpace(x.ctx, nil, func() error { return x.readProducts(&contents) }); err != nil {
+			return none, cmp.Or(context.Cause(x.ctx), err)
+		}
+	}
 	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
 	if err != nil {
 		return none, cmp.Or(context.Cause(x.ctx), err)
@@ -349,8 +358,11 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	if err := x.checkExported(env); err != nil {
 		return nil, nil, err
 	}
+	stdin, err := x.stdin.MoveTo(folder)
+	if err != nil {
+		return nil, nil, err
+	}
 	var ours, theirs [2]*os.File
-	var err error
 	closeAll := func(files [2]*os.File) {
 		for _, f := range files {
 			_ = f.Close() // a pipe has nothing to flush, and nil is harmless
@@ -374,7 +386,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	if x.here != nil {
 		start = x.startHere
 	}
-	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: env,
+	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: env, Stdin: stdin,
 		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
 		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost, Warning: syscall.Signal(x.warning.Signal), Warned: x.warning.Lead},
 		Grants: x.grants})
@@ -458,7 +470,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 // failureOf returns the failure for an error, or nil if the task is not to blame.
 func (x *execution) failureOf(err error) *outcome.Failure {
 	f := runner.Blame(err)
-	if f != nil && f.Kind != outcome.Cancelled {
+	if _, lacksProduct := errors.AsType[product.Error](err); f != nil && f.Kind != outcome.Cancelled && !lacksProduct {
 		f.Message += " on worker " + x.cfg.Worker
 		f.Message, f.Advice = f.Text()+x.lastErrors.Text(), ""
 	}

@@ -88,8 +88,11 @@ func (r *Results) Size() (n int) {
 }
 
 // Failure returns the failure of a task for which some inputs have failed. message describes the first of them.
-func (r *Results) Failure(message string) *Failure {
-	if n := len(r.Failed) - 1; n > 0 {
+func (r *Results) Failure(message string) *Failure { return InputsFailed(message, len(r.Failed)) }
+
+// InputsFailed is Results.Failure for a number of failed inputs.
+func InputsFailed(message string, count int) *Failure {
+	if n := count - 1; n > 0 {
 		message += fmt.Sprintf(" (%d other inputs of the task failed too)", n)
 	}
 	return &Failure{Kind: Call, Message: message}

@@ -160,7 +160,7 @@ func (c *exchange) converse() (spent bool, err error) {
 
 // requestBytes returns the size of the values in the request.
 func (c *exchange) requestBytes() int {
-	n := subprocess.BlobBytes(c.request.Inputs...)
+	n := subprocess.BlobBytes(c.request.Inputs...) + subprocess.BlobBytes(c.request.Exact...)
 	for _, d := range c.request.After {
 		n += len(d.JSON)
 	}

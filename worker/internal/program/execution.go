@@ -37,6 +37,7 @@ type execution struct {
 	yieldAt  time.Time        // see yield.go
 
 	method       *methodCall // nil unless the task has a namespace
+	stage        *stageCalls // nil unless the inputs are products of earlier jobs
 	wasDisplaced bool        // the call gets its crowdedWarning
 
 	results     outcome.Results
@@ -61,7 +62,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 		x.attached.Program = job.GetProgram()
 	}
 	x.identity = identity{cpus: int(grant.CPUs), memory: grant.Memory}
-	x.identity.code = code{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()),
+	x.identity.code = code{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()) + commonJobs(in),
 		grants: strings.Join(in.Grants, "\n")}
 	x.timeout, x.memory = x.attempt.Timeout(x.cfg.Limits.Timeout), x.memoryOf(x.identity)
 	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
@@ -234,8 +235,14 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	if err := x.fetchArguments(); err != nil {
 		return nil, err
 	}
+	if err := x.readProducts(); err != nil {
+		return nil, err
+	}
 	allInputs := x.request.Inputs
 	for {
+		if x.stage != nil && !x.requestNextProducts() {
+			return nil, nil
+		}
 		if err := x.prepare(); err != nil {
 			return nil, err
 		}
@@ -260,8 +267,11 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			x.attempt.Lost = workdir.Created{}
 			// The process may have answered before the worker saw that it had exceeded its memory.
 			x.request.Inputs, x.request.Skipped = allInputs, 0
-		case f != nil || err != nil || len(x.request.Inputs) == 0 || x.yields():
+			x.stage.distrustProcesses()
+		case f != nil || err != nil || !x.hasFurtherInputs() || x.yields():
 			return f, err
+		case x.stage.keepsProcess() && x.process.death == nil:
+			continue
 		}
 		x.dropProcess()
 	}
@@ -319,13 +329,18 @@ func (x *execution) countLostFiles() *outcome.Failure {
 
 // contents returns the files and links of the private folder.
 func (x *execution) contents() workdir.Contents {
-	return workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links(), Attributes: x.attempt.Work.FileAttributes}
+	c := workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links(), Attributes: x.attempt.Work.FileAttributes}
+	if x.stage != nil {
+		c.Inherited, c.Common = x.stage.inherited, x.stage.CommonFiles
+	}
+	return c
 }
 
 // prepare gives the attempt a process with a prepared folder.
 func (x *execution) prepare() (err error) {
 	expectsFiles := x.attempt.Work.KeepFiles && !x.attempt.IsLetter() // few letters create any
-	forOneCall := x.attached.Input != nil || expectsFiles
+	inheritsFiles := x.stage != nil && len(x.stage.inherited) > 0
+	forOneCall := x.attached.Input != nil || expectsFiles || inheritsFiles
 	x.request.Folder = protocol.FolderPrepared
 	if forOneCall {
 		x.request.Folder = protocol.FolderForOneCall

@@ -28,6 +28,10 @@ type Attempt struct {
 	Ran            bool             // its code has begun
 	Witness        *sandbox.Witness // that of its last process; can be nil
 
+	// Refused has the errors of the inputs that lack a product of an earlier job, by their index. The executor lets
+	// these inputs fail without a call, and Seal gives them these errors.
+	Refused map[int]*api.TaskError
+
 	slow      []*api.SlowStep // see RecordWhole
 	base      *Base
 	execution attempts.Execution

@@ -21,7 +21,7 @@ import (
 // TakeFolder returns a prepared folder. The caller must release it.
 func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Contents) (folder *workdir.Folder, err error) {
 	err = dir.WithSpace(ctx, nil, func() error {
-		f, err := dir.Take(c.Shared)
+		f, err := dir.Take(c.Shared, c.Common...)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,8 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"farm/api"
@@ -11,6 +13,7 @@ import (
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/taskopts/batches"
+	"farm/internal/work/product"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"
@@ -33,6 +36,9 @@ func (r *Attempt) NewReport() *api.Complete {
 // Seal sets the ending of a report from f, which is nil after a success, and fits the report into the limits of the
 // farm. The agent releases the reserved bytes when it no longer needs the report.
 func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
+	if len(r.Refused) > 0 && len(c.Outcome.Failed) > 0 {
+		f = r.explainRefused(c.Outcome.Failed)
+	}
 	if f != nil { // the last words often have the cause
 		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
 	}
@@ -44,6 +50,26 @@ func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 		report.Release = func() { budget.Release(n) }
 	}
 	return report
+}
+
+// explainRefused gives the refused inputs their errors, and returns the failure of their task. That names a skipped
+// input only if no other one has failed.
+func (r *Attempt) explainRefused(failed []*api.InputError) *outcome.Failure {
+	mayRecover := false
+	for _, x := range failed {
+		if e := r.Refused[int(x.Index)]; e != nil {
+			x.Error = e
+		} else {
+			mayRecover = true
+		}
+	}
+	own := slices.DeleteFunc(slices.Clone(failed), func(x *api.InputError) bool { return x.Error.Kind == product.Skipped })
+	if len(own) == 0 {
+		return &outcome.Failure{Kind: product.Skipped, Message: failed[0].Error.Message, Permanent: true}
+	}
+	f := outcome.InputsFailed(fmt.Sprintf("input %d: %s", r.Work.First+uint64(own[0].Index), own[0].Error.Message), len(own))
+	f.Kind, f.Permanent = own[0].Error.Kind, !mayRecover
+	return f
 }
 
 // KeepsFiles reports whether the files that the code has created belong into a sealed report.
@@ -66,6 +92,9 @@ func Blame(err error) *outcome.Failure {
 	}
 	if why := agent.DescribeShortage(err); why != "" {
 		return &outcome.Failure{Kind: outcome.Limit, Message: why, Advice: agent.ShortageAdvice}
+	}
+	if e, ok := errors.AsType[product.Error](err); ok {
+		return &outcome.Failure{Kind: e.Kind, Message: e.Message, Permanent: true}
 	}
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
 		return outcome.FailureOf(outcome.Limit, e, e.Permanent)

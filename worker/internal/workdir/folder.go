@@ -14,6 +14,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
+	"farm/internal/work/product"
 )
 
 // tempSuffix follows a folder's path in the path of its temporary folder.
@@ -49,10 +50,10 @@ type Folder struct {
 	clock       int64 // a time of the file system before the call began
 }
 
-// Take returns a folder for the caller alone, if possible one that already has these shared files. shared can
+// Take returns a folder for the caller alone, if possible one that already has these files of Contents. shared can
 // be nil. The caller must call Prepare before each call, and Release or Remove at the end.
-func (d *Dir) Take(shared *api.Manifest) (*Folder, error) {
-	f, err := d.idleOrNew(shared)
+func (d *Dir) Take(shared *api.Manifest, common ...product.Files) (*Folder, error) {
+	f, err := d.idleOrNew(sharedKeyOf(shared, common))
 	if err == nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -61,8 +62,8 @@ func (d *Dir) Take(shared *api.Manifest) (*Folder, error) {
 	return f, err
 }
 
-func (d *Dir) idleOrNew(shared *api.Manifest) (*Folder, error) {
-	if f := d.takeIdle(keyOf(shared)); f != nil {
+func (d *Dir) idleOrNew(key string) (*Folder, error) {
+	if f := d.takeIdle(key); f != nil {
 		if f.stamps() == f.idleStamps {
 			return f, nil
 		}

@@ -18,6 +18,7 @@ import (
 	"farm/api"
 	"farm/internal/base/text/advice"
 	"farm/internal/chunk/bundle"
+	"farm/internal/work/product"
 )
 
 // Contents lists the files and links that a call finds in its folder.
@@ -26,6 +27,9 @@ type Contents struct {
 	Links         map[string]string // paths of granted folders, by their names in the folder
 	Folders       []string          // further folders, unless a file or link is in their place
 	Attributes    bool              // Collect keeps the modes of the files and the order of their times
+
+	// The files from earlier jobs of a pipeline. The folder keeps the Common ones like the shared files, for the next call.
+	Inherited, Common []product.Files
 }
 
 // datedSpan is the time within which the files of a bundle seem to have been written. The shared files have the span
@@ -39,7 +43,8 @@ type placed struct {
 	sum     uint64    // of the content
 	date    time.Time // of its last modification
 	stamp   stamp
-	present int // the last sweep after which it was in its place
+	present int            // the last sweep after which it was in its place
+	origin  *product.Files // nil unless it is from an earlier job
 }
 
 // seed is secret, so no call can make two contents with the same sum.
@@ -54,7 +59,7 @@ func newSum() *maphash.Hash {
 // Prepare gives the folder exactly these contents, and empties the temporary folder unless KeepTemp applies. After an
 // error the caller must call Remove.
 func (f *Folder) Prepare(ctx context.Context, c Contents) error {
-	key := keyOf(c.Shared)
+	key := sharedKeyOf(c.Shared, c.Common)
 	if key != f.sharedKey {
 		f.sharedKey, f.sharedEntries, f.shared, f.swept = "", nil, nil, f.swept && f.shared == nil
 	}
@@ -102,14 +107,21 @@ func (f *Folder) placeFolders(names []string) error {
 }
 
 func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
-	var missing []*placed
+	var missing, missingCommon []*placed
 	for _, p := range f.shared {
-		if p.present != f.sweeps {
+		switch {
+		case p.present == f.sweeps:
+		case p.origin == nil:
 			missing = append(missing, p)
+		default:
+			missingCommon = append(missingCommon, p)
 		}
 	}
-	needsShared := c.Shared != nil && f.shared == nil || len(missing) > 0
-	if !needsShared && c.Input == nil {
+	isNew := f.shared == nil
+	needsShared := c.Shared != nil && isNew || len(missing) > 0
+	needsCommon := len(c.Common) > 0 && isNew || len(missingCommon) > 0
+	hasOwn := c.Input != nil || len(c.Inherited) > 0
+	if !needsShared && !needsCommon && !hasOwn {
 		return nil
 	}
 	root, err := f.openRoot()
@@ -122,17 +134,29 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 			return fmt.Errorf("shared files: %w", err)
 		}
 	}
-	if c.Input == nil {
-		return nil
+	if needsCommon {
+		if err := f.placeCommon(ctx, root, c.Common, missingCommon); err != nil {
+			return err
+		}
 	}
-	value := f.dir.cfg.Download(ctx, c.Input)
+	f.input = map[string]*placed{}
+	if c.Input != nil {
+		if err := f.placeInput(ctx, root, c.Input); err != nil {
+			return err
+		}
+	}
+	return f.placeInherited(ctx, root, c.Inherited)
+}
+
+func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest) error {
+	value := f.dir.cfg.Download(ctx, m)
 	defer value.Close()
 	r, err := bundle.NewReader(value)
 	if err == nil {
 		if err := bundle.CheckApart(r.Entries, f.sharedEntries); err != nil {
 			return &TaskError{err, true}
 		}
-		f.input, err = f.unpack(root, r, earlier())
+		err = f.unpack(root, r, f.input, earlier(), nil)
 	}
 	if err != nil {
 		return fmt.Errorf("input files: %w", err)
@@ -142,7 +166,27 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 
 // placeShared copies the missing shared files from the cache, or all if the folder has none.
 func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placed) error {
-	cached, err := f.dir.cache.get(ctx, m)
+	return f.dir.readCached(ctx, m, func(file *os.File) error {
+		if f.shared == nil {
+			r, err := bundle.NewReader(cancellable{ctx, file})
+			if err != nil {
+				return err
+			}
+			f.sharedEntries, f.shared = r.Entries, make(map[string]*placed, len(r.Entries))
+			return f.unpack(root, r, f.shared, earlier().Add(-datedSpan), nil)
+		}
+		for _, p := range missing {
+			if err := f.place(root, p, cancellable{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// readCached calls read with the file of a value in the cache.
+func (d *Dir) readCached(ctx context.Context, m *api.Manifest, read func(*os.File) error) error {
+	cached, err := d.cache.get(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -152,38 +196,32 @@ func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest
 		return err
 	}
 	defer file.Close()
-	if f.shared == nil {
-		var r *bundle.Reader
-		if r, err = bundle.NewReader(cancellable{ctx, file}); err == nil {
-			f.sharedEntries = r.Entries
-			f.shared, err = f.unpack(root, r, earlier().Add(-datedSpan))
-		}
-	}
-	for _, p := range missing {
-		if err = f.place(root, p, cancellable{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {
-			break
-		}
-	}
+	err = read(file)
 	if s, statErr := stampOfOpen(int(file.Fd())); statErr != nil || s != cached.stamp {
 		return fmt.Errorf("the file %s of the cache changed while the worker read it", cached.Path)
 	}
 	return err
 }
 
-// unpack places all files of a bundle. newest is the time of the last one.
-func (f *Folder) unpack(root *os.Root, r *bundle.Reader, newest time.Time) (map[string]*placed, error) {
+// unpack places all files of a bundle, and adds them to all, which is f.shared or f.input. newest is the time of the last one.
+func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *product.Files) error {
 	dates := bundle.NewDates(r.Entries, newest, datedSpan)
-	all := make(map[string]*placed, len(r.Entries))
-	return all, r.Each(func(e bundle.Entry, content io.Reader) error {
+	return r.Each(func(e bundle.Entry, content io.Reader) error {
+		if rival := f.rivalOf(e); rival != nil {
+			return settleClash(rival, e, origin, content)
+		}
+		if e.Kind == bundle.Folder && all[e.Name] != nil {
+			return nil
+		}
 		for parent := range bundle.Parents(e.Name) {
 			if all[parent] == nil {
-				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps}
+				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps, origin: origin}
 			}
 		}
 		if e.Mode == 0 && e.Kind != bundle.Folder {
 			e.Mode = e.Kind.UsualMode() // whatever the umask of this worker is
 		}
-		all[e.Name] = &placed{Entry: e, offset: r.Offset, date: dates.Of(e)}
+		all[e.Name] = &placed{Entry: e, offset: r.Offset, date: dates.Of(e), origin: origin}
 		return f.place(root, all[e.Name], content)
 	})
 }

@@ -30,6 +30,7 @@ import (
 	"farm/api"
 	"farm/internal/base/sys/filelock"
 	"farm/internal/base/text/advice"
+	"farm/internal/chunk/transfer"
 	"farm/internal/run/agent/attempts"
 )
 
@@ -71,6 +72,8 @@ type Config struct {
 	Log         *slog.Logger
 	// Download opens a value of the farm, like agent.Agent.Download.
 	Download func(context.Context, *api.Manifest) io.ReadCloser
+	// DownloadAll opens several values, like agent.Agent.DownloadAll.
+	DownloadAll func(context.Context, []*api.Manifest) *transfer.Reader
 	// MakeParent creates and checks the folder above Path, after a cleaner may have removed it. It can be nil.
 	MakeParent func() error
 }

@@ -123,6 +123,10 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 			announced = passed
 		}
 		worker.callMu.Unlock()
+		c.exact = nil
+		if i < len(req.Exact) {
+			c.exact = req.Exact[i]
+		}
 		r := c.call(input)
 		passed = time.Since(began)
 		yields := req.YieldAfter > 0 && passed >= req.YieldAfter

@@ -13,6 +13,7 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/base/userpackage"
 	"farm/internal/run/program/protocol"
+	"farm/internal/wire/exact"
 	"farm/namespace/value"
 )
 
@@ -36,6 +37,7 @@ type caller struct {
 	values   int             // results without a final error
 	options  value.ReadOptions
 	forFold  bool
+	exact    []byte // for the next call, as in protocol.Request
 
 	checksKeys    bool // see checkKeys
 	returnedError bool // the last call has returned an error
@@ -145,6 +147,12 @@ func predeclared(t reflect.Type) bool {
 func (c *caller) call(input []byte) protocol.Result {
 	if err := c.setArgs(input); err != nil {
 		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+	}
+	for x := range exact.Targets(c.exact, c.args) {
+		decoded := reflect.New(x.Value.Type()).Elem()
+		if value.Decode(x.Unit, []value.Root{{Name: "result", Value: decoded}}, value.CodecLimits{}) == nil { // another type keeps its JSON
+			x.Value.Set(decoded)
+		}
 	}
 	return c.invoke()
 }

@@ -175,6 +175,7 @@ type Request struct {
 
 	Call    string
 	Inputs  [][]byte // JSON; without any, a function without parameters is called once
+	Exact   [][]byte // for the first inputs of a stage: a list of package exact, which can be empty
 	Skipped int      // inputs of the task that other processes have answered
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks
@@ -209,12 +210,18 @@ func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
+	if r.Exact != nil {
+		b = frame.AppendBlobs(append(b, exactMark), r.Exact)
+	}
 	b = r.Method.appendDraft(r.Method.appendRead(b))
 	return r.Method.appendFurther(r.Method.appendPosts(b), g)
 }
 
 // yieldMark begins Request.YieldAfter.
 const yieldMark = 12
+
+// exactMark begins Request.Exact.
+const exactMark = 14
 
 // placeMark begins the place of a method in its step. An earlier program ignores it.
 const placeMark = 9
@@ -273,6 +280,9 @@ func ReadRequest(body []byte) (*Request, error) {
 	}
 	if skipMark(in, yieldMark) {
 		r.YieldAfter = time.Duration(in.Int())
+	}
+	if skipMark(in, exactMark) {
+		r.Exact = frame.ReadBlobs(in)
 	}
 	if r.Method != nil {
 		r.Method.Read = skipMark(in, readMark)

@@ -1,0 +1,109 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	// productCacheBytes limits the kept products. It holds the largest results of two jobs, for a join.
+	productCacheBytes = 512 << 20
+	// productUseBytes limits the large results that attempts read at the same time. A larger one is read alone.
+	productUseBytes = 256 << 20
+	// productLifetime is the time for which an unused entry stays.
+	productLifetime = 30 * time.Second
+)
+
+// productCache keeps the pages and the large results that many attempts need. It is safe for concurrent use.
+type productCache struct {
+	inUse *semaphore.Weighted // see productUseBytes
+
+	mu      sync.Mutex
+	entries map[any]*productEntry
+	bytes   int64
+}
+
+type productEntry struct {
+	turn  chan struct{} // contains a token while an attempt reads or loads the value
+	value any           // nil until a load has succeeded
+
+	// The cache's lock guards these fields.
+	bytes   int64
+	lastUse time.Time
+}
+
+func newProductCache() *productCache {
+	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), entries: map[any]*productEntry{}}
+}
+
+// cached returns the value with a key. If the cache lacks it, one of the concurrent callers loads it. load also
+// returns the size of the value.
+func cached[V any](ctx context.Context, c *productCache, key any, load func() (V, int64, error)) (value V, err error) {
+	e := c.entry(key)
+	select {
+	case e.turn <- struct{}{}:
+		defer func() { <-e.turn }()
+	case <-ctx.Done():
+		return value, ctx.Err()
+	}
+	if e.value != nil {
+		return e.value.(V), nil
+	}
+	value, bytes, err := load()
+	if err == nil {
+		e.value = value
+		c.count(key, e, bytes)
+	}
+	return value, err
+}
+
+func (c *productCache) entry(key any) *productEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[key]
+	if e == nil {
+		e = &productEntry{turn: make(chan struct{}, 1)}
+		c.entries[key] = e
+	}
+	e.lastUse = time.Now()
+	return e
+}
+
+// count records the size of a loaded entry, and removes the least recently used ones that no longer fit.
+func (c *productCache) count(key any, e *productEntry, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.remove(key) // after a slow load it can have another entry, or none
+	e.bytes, e.lastUse = bytes, time.Now()
+	c.entries[key], c.bytes = e, c.bytes+bytes
+	if c.bytes <= productCacheBytes {
+		return
+	}
+	byUse := slices.SortedFunc(maps.Keys(c.entries), func(a, b any) int { return c.entries[a].lastUse.Compare(c.entries[b].lastUse) })
+	for i := 0; c.bytes > productCacheBytes; i++ {
+		c.remove(byUse[i])
+	}
+}
+
+func (c *productCache) remove(key any) {
+	if e := c.entries[key]; e != nil {
+		c.bytes -= e.bytes
+		delete(c.entries, key)
+	}
+}
+
+// dropUnusedSince removes the entries that no attempt has asked for since a time.
+func (c *productCache) dropUnusedSince(since time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, e := range c.entries {
+		if e.lastUse.Before(since) {
+			c.remove(key)
+		}
+	}
+}

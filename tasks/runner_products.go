@@ -1,0 +1,104 @@
+package tasks
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/run/agent"
+	stagearguments "farm/internal/run/arguments"
+	"farm/internal/tables/records"
+	"farm/internal/work/product"
+)
+
+// stageInput describes the input of a handler, for the products of earlier jobs. The zero value belongs to a
+// handler that reads JSON itself, and gets the results as their jobs have stored them.
+type stageInput struct {
+	parameter    func() *records.Type
+	checkNumbers func(json.RawMessage) error
+}
+
+func stageInputOf[In any]() stageInput {
+	parameter := sync.OnceValue(func() *records.Type { return records.TypeOfReflected(reflect.TypeFor[In]()) })
+	return stageInput{parameter: parameter, checkNumbers: checkLongIntegers[In]}
+}
+
+// readProducts replaces the input of an attempt in a stage by the products of the earlier jobs.
+func (a *assignment) readProducts() error {
+	if len(a.Assign.Feeds) == 0 {
+		return nil
+	}
+	input, err := a.convertProducts()
+	a.input, a.lacksInput = input, err != nil
+	if _, isFinal := errors.AsType[product.Error](err); isFinal {
+		return DoNotRetry(err)
+	}
+	return err
+}
+
+func (a *assignment) convertProducts() (json.RawMessage, error) {
+	list, err := a.runner.agent.ReadArguments(a.ctx, a.Attempt, agent.Wanted{Results: true})
+	if err != nil {
+		return nil, err
+	}
+	if e := list.Refused[0]; e != nil {
+		return nil, product.Error{TaskError: e}
+	}
+	var parameter *records.Type
+	stage := a.handler.stage
+	if stage.parameter != nil {
+		parameter = stage.parameter()
+	}
+	input, err := stagearguments.NewConverter(&list.Stage, parameter, false).Convert(list.Inputs[0])
+	if err != nil { // the attempt can be retried, because a worker with a newer type may exist
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	if stage.checkNumbers != nil {
+		err = stage.checkNumbers(input.JSON)
+	}
+	return input.JSON, err
+}
+
+// checkLongIntegers returns an error if an interface in In would round an integer of an input.
+func checkLongIntegers[In any](input json.RawMessage) error {
+	var shape jsonShape
+	shape.inspect(reflect.TypeFor[In](), true)
+	if !shape.hasAny && shape.loss == nil {
+		return nil
+	}
+	given := longIntegers(input)
+	if len(given) == 0 {
+		return nil
+	}
+	var in In
+	if err := decodeInput(input, &in); err != nil {
+		return err
+	}
+	decoded, _ := plainjson.Marshal(&in) // after an error no integer has arrived
+	arrived := longIntegers(decoded)
+	for number := range given {
+		if !arrived[number] {
+			return fmt.Errorf("%w: the handler would get %s rounded, as a float64: use a concrete type such as int64", ErrInvalid, number)
+		}
+	}
+	return nil
+}
+
+// longIntegers returns the integers in JSON that have more digits than a float64 always keeps.
+func longIntegers(j []byte) map[json.Number]bool {
+	const exactDigits = 15
+	found := map[json.Number]bool{}
+	for d := numberDecoder(j); ; {
+		token, err := d.Token()
+		if err != nil {
+			return found
+		}
+		if n, ok := token.(json.Number); ok && len(n) > exactDigits && !bytes.ContainsAny([]byte(n), ".eE") {
+			found[n] = true
+		}
+	}
+}

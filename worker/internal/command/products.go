@@ -1,0 +1,78 @@
+package command
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"farm/api"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/command/argv"
+	"farm/internal/run/agent"
+	"farm/internal/work/product"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/workdir"
+)
+
+// readProducts writes the standard input of a stage's command, and adds the files of the earlier jobs to the
+// contents of its folder. It can be repeated.
+//
+// Standard input comes from the first job that gives the command its own item. Without such a job it has the
+// results of all jobs, one after the other.
+func (x *execution) readProducts(contents *workdir.Contents) error {
+	a := x.attempt.Attempt
+	x.stdin.Close()
+	contents.Inherited, contents.Common = nil, nil
+	for i, feed := range a.Assign.Feeds {
+		want := agent.Wanted{Results: i == 0 || a.Assign.Feeds[0].All, Files: agent.WantsFiles(a, i)}
+		err := x.Agent.EachProduct(x.ctx, a, i, want, func(p agent.Product) error {
+			if p.Refusal != nil {
+				return product.Error{TaskError: p.Refusal}
+			}
+			if err := x.inherit(contents, feed, p); err != nil || !want.Results {
+				return err
+			}
+			return x.writeInput(p)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return x.stdin.Flush()
+}
+
+// inherit adds the files of a product to the contents of the folder.
+func (x *execution) inherit(contents *workdir.Contents, feed *api.Feed, p agent.Product) error {
+	files := product.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files}
+	switch {
+	case p.Files == nil:
+	case x.here != nil:
+		const text = "input %d of job %s has created its files in a private folder, but this stage runs in yours: use --here for both stages, or for neither"
+		return product.Errorf(product.Unusable, text, p.Position, feed.Job)
+	case feed.Shared:
+		contents.Common = append(contents.Common, files)
+	default:
+		contents.Inherited = append(contents.Inherited, files)
+	}
+	return nil
+}
+
+// writeInput adds the output of a command to standard input, or the result of a function as one line of JSON.
+func (x *execution) writeInput(p agent.Product) (err error) {
+	if len(p.JSON) >= outcome.LargeResponse {
+		if err := headroom.Check(int64(len(p.JSON))); err != nil {
+			return err
+		}
+	}
+	var text []byte
+	if p.IsOutput {
+		text, err = argv.DecodeOutput(p.JSON)
+	} else {
+		var line bytes.Buffer
+		err = json.Compact(&line, p.JSON)
+		text = append(line.Bytes(), '\n')
+	}
+	if err == nil {
+		_, err = x.stdin.Write(text)
+	}
+	return err
+}
