@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220, 0}
+	return file_farm_proto_rawDescGZIP(), []int{221, 0}
 }
 
 type Calls struct {
@@ -6512,6 +6512,7 @@ type Findings struct {
 	Findings []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"` // a refusal is the last one
 	// The type of the inputs, as package farm/internal/tables/records encodes it. It is empty if the node does not know it.
 	InputType     []byte `protobuf:"bytes,2,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"`
+	ResultType    []byte `protobuf:"bytes,2470,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"` // likewise for the results
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6556,6 +6557,13 @@ func (x *Findings) GetFindings() []*Finding {
 func (x *Findings) GetInputType() []byte {
 	if x != nil {
 		return x.InputType
+	}
+	return nil
+}
+
+func (x *Findings) GetResultType() []byte {
+	if x != nil {
+		return x.ResultType
 	}
 	return nil
 }
@@ -6736,10 +6744,11 @@ type JobSpec struct {
 	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
 	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
 	// The earlier jobs of a stage of a pipeline. They must have all their inputs. These fields need feature level 12.
-	From          []string `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
-	FromAll       []string `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
-	After         []string `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
-	InputType     []byte   `protobuf:"bytes,2465,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"` // for a program with from or from_all: the parameters of call, as in Findings
+	From          []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
+	FromAll       []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
+	After         []string      `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
+	InputType     []byte        `protobuf:"bytes,2465,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"` // for a program with from or from_all: the parameters of call, as in Findings
+	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"`                  // of call, if the client knows it; the farm only keeps it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6949,6 +6958,66 @@ func (x *JobSpec) GetInputType() []byte {
 	return nil
 }
 
+func (x *JobSpec) GetSignature() *JobSignature {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
+// JobSignature is what the later stages of a pipeline need to know about the function of a job.
+type JobSignature struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       []byte                 `protobuf:"bytes,1,opt,name=results,proto3" json:"results,omitempty"`       // their type, as package farm/internal/tables/records encodes it; empty if it is too large
+	Parameters    []string               `protobuf:"bytes,2,rep,name=parameters,proto3" json:"parameters,omitempty"` // their names, if each input of the job is a list of arguments
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobSignature) Reset() {
+	*x = JobSignature{}
+	mi := &file_farm_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobSignature) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobSignature) ProtoMessage() {}
+
+func (x *JobSignature) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobSignature.ProtoReflect.Descriptor instead.
+func (*JobSignature) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *JobSignature) GetResults() []byte {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *JobSignature) GetParameters() []string {
+	if x != nil {
+		return x.Parameters
+	}
+	return nil
+}
+
 // Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
 type Here struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6963,7 +7032,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6975,7 +7044,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6988,7 +7057,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -7038,7 +7107,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7119,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7132,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FileID) GetPath() string {
@@ -7098,7 +7167,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7110,7 +7179,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7123,7 +7192,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SealJob) GetId() string {
@@ -7158,7 +7227,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7170,7 +7239,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7183,7 +7252,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetJob) GetId() string {
@@ -7226,7 +7295,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7307,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7320,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LimitJob) GetId() string {
@@ -7307,7 +7376,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7319,7 +7388,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7332,7 +7401,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CancelJob) GetId() string {
@@ -7361,7 +7430,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7373,7 +7442,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7386,7 +7455,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7421,7 +7490,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7433,7 +7502,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7446,7 +7515,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7510,7 +7579,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7522,7 +7591,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7535,7 +7604,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7571,7 +7640,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7583,7 +7652,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7596,7 +7665,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7625,7 +7694,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7637,7 +7706,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7650,7 +7719,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7684,7 +7753,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7696,7 +7765,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7709,7 +7778,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7737,7 +7806,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7749,7 +7818,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7762,7 +7831,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7790,7 +7859,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7802,7 +7871,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7815,7 +7884,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7932,7 +8001,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7944,7 +8013,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7957,7 +8026,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Task) GetId() string {
@@ -8569,7 +8638,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8650,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +8663,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8652,7 +8721,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8664,7 +8733,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8677,7 +8746,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8750,7 +8819,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8762,7 +8831,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8775,7 +8844,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8987,7 +9056,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8999,7 +9068,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9012,7 +9081,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -9054,7 +9123,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9066,7 +9135,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9079,7 +9148,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -9107,7 +9176,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9119,7 +9188,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9132,7 +9201,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -9170,7 +9239,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9182,7 +9251,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9195,7 +9264,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Failure) GetTask() string {
@@ -9256,7 +9325,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9268,7 +9337,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9281,7 +9350,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -9337,7 +9406,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9349,7 +9418,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9362,7 +9431,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -9402,7 +9471,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9414,7 +9483,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9427,7 +9496,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9518,7 +9587,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9530,7 +9599,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9543,7 +9612,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9578,7 +9647,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9590,7 +9659,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9603,7 +9672,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9679,7 +9748,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9691,7 +9760,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9704,7 +9773,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9724,7 +9793,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9736,7 +9805,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9749,7 +9818,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9780,7 +9849,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9792,7 +9861,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9805,7 +9874,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9858,7 +9927,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9870,7 +9939,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9883,7 +9952,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 type Overview struct {
@@ -9913,7 +9982,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9925,7 +9994,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9938,7 +10007,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -10088,7 +10157,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10100,7 +10169,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10113,7 +10182,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -10221,7 +10290,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10233,7 +10302,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10246,7 +10315,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -10308,7 +10377,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10320,7 +10389,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10333,7 +10402,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -10414,7 +10483,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10426,7 +10495,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10439,7 +10508,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10496,7 +10565,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10508,7 +10577,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10521,7 +10590,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10573,7 +10642,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10585,7 +10654,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10598,7 +10667,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10701,7 +10770,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10713,7 +10782,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10726,7 +10795,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10748,7 +10817,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10760,7 +10829,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10773,7 +10842,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10813,7 +10882,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10825,7 +10894,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10838,7 +10907,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10857,7 +10926,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10869,7 +10938,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10882,7 +10951,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10904,7 +10973,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10916,7 +10985,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10929,7 +10998,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10971,7 +11040,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10983,7 +11052,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10996,7 +11065,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ItemChange) GetName() string {
@@ -11032,13 +11101,14 @@ type ListMapTasks struct {
 	// Return only the ID and the position of the first task that farm still has from first on. After a long search without
 	// one, TaskList.next is the position at which to continue.
 	SkipGap       bool `protobuf:"varint,70,opt,name=skip_gap,json=skipGap,proto3" json:"skip_gap,omitempty"`
+	OnlyInputs    bool `protobuf:"varint,2470,opt,name=only_inputs,json=onlyInputs,proto3" json:"only_inputs,omitempty"` // each task has only its position, its inputs and its state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11050,7 +11120,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11063,7 +11133,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -11101,6 +11171,13 @@ func (x *ListMapTasks) GetSkipGap() bool {
 	return false
 }
 
+func (x *ListMapTasks) GetOnlyInputs() bool {
+	if x != nil {
+		return x.OnlyInputs
+	}
+	return false
+}
+
 type Variable struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Json    []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -11120,7 +11197,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11209,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11222,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -11214,7 +11291,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11226,7 +11303,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11239,7 +11316,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -11279,7 +11356,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11291,7 +11368,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11304,7 +11381,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Namespace) GetName() string {
@@ -11425,7 +11502,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11437,7 +11514,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11450,7 +11527,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11495,7 +11572,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11507,7 +11584,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11520,7 +11597,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11581,7 +11658,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11593,7 +11670,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11606,7 +11683,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11668,7 +11745,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11680,7 +11757,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11693,7 +11770,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -11778,7 +11855,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11790,7 +11867,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11803,7 +11880,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11845,7 +11922,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11857,7 +11934,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11870,7 +11947,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Declaration) GetName() string {
@@ -11961,14 +12038,15 @@ type Job struct {
 	SkippedTasks uint64   `protobuf:"varint,2466,opt,name=skipped_tasks,json=skippedTasks,proto3" json:"skipped_tasks,omitempty"` // those among failed in which no input has failed by itself
 	// Only with GetJob.inspect, and in the answer to RetryJob: all jobs of its pipeline that the caller can see, including this one.
 	// Each comes after its earlier jobs, and has no stages itself. Empty if the job is in no pipeline.
-	Stages        []*Job `protobuf:"bytes,2467,rep,name=stages,proto3" json:"stages,omitempty"`
+	Stages        []*Job        `protobuf:"bytes,2467,rep,name=stages,proto3" json:"stages,omitempty"`
+	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"` // as in JobSpec; only in the answer to GetJob without inspect
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11980,7 +12058,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11993,7 +12071,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Job) GetId() string {
@@ -12409,6 +12487,13 @@ func (x *Job) GetStages() []*Job {
 	return nil
 }
 
+func (x *Job) GetSignature() *JobSignature {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
 // JobWorker is what one worker has done for a job.
 type JobWorker struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12423,7 +12508,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12435,7 +12520,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12448,7 +12533,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12507,7 +12592,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12519,7 +12604,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12532,7 +12617,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12636,7 +12721,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12648,7 +12733,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12661,7 +12746,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12730,7 +12815,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12742,7 +12827,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12755,7 +12840,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -12775,7 +12860,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12787,7 +12872,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12800,7 +12885,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -12847,7 +12932,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12859,7 +12944,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12872,7 +12957,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Status) GetLeader() string {
@@ -13035,7 +13120,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13047,7 +13132,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13060,7 +13145,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -13101,7 +13186,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13113,7 +13198,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13126,7 +13211,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -13155,7 +13240,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13167,7 +13252,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13180,7 +13265,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -13219,7 +13304,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13231,7 +13316,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13244,7 +13329,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Problem) GetKind() string {
@@ -13301,7 +13386,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13313,7 +13398,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13326,7 +13411,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -13367,7 +13452,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13379,7 +13464,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13392,7 +13477,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -13411,7 +13496,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13423,7 +13508,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13436,7 +13521,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type NodeInfo struct {
@@ -13484,7 +13569,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13496,7 +13581,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13509,7 +13594,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13757,7 +13842,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13769,7 +13854,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13782,7 +13867,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13834,7 +13919,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13846,7 +13931,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13859,7 +13944,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13912,7 +13997,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13924,7 +14009,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13937,7 +14022,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 type FenceRequest struct {
@@ -13949,7 +14034,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13961,7 +14046,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13974,7 +14059,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13993,7 +14078,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14005,7 +14090,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14018,7 +14103,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -14036,7 +14121,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14048,7 +14133,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14061,7 +14146,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 type TidyReply struct {
@@ -14072,7 +14157,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14084,7 +14169,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14097,7 +14182,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -14112,7 +14197,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14124,7 +14209,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14137,7 +14222,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -14182,7 +14267,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14194,7 +14279,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14207,7 +14292,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -14343,7 +14428,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14355,7 +14440,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14368,7 +14453,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SetAside) GetWork() string {
@@ -14417,7 +14502,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14429,7 +14514,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14442,7 +14527,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -14481,7 +14566,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14493,7 +14578,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14506,7 +14591,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14593,7 +14678,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14605,7 +14690,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14618,7 +14703,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Output) GetTask() string {
@@ -14669,7 +14754,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14681,7 +14766,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14694,7 +14779,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Progress) GetTask() string {
@@ -14758,7 +14843,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14770,7 +14855,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14783,7 +14868,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14910,7 +14995,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14922,7 +15007,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14935,7 +15020,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -14963,7 +15048,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14975,7 +15060,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14988,7 +15073,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -15027,7 +15112,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15039,7 +15124,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15052,7 +15137,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -15140,7 +15225,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15152,7 +15237,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15165,7 +15250,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -15222,7 +15307,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15234,7 +15319,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15247,7 +15332,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -15283,7 +15368,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15295,7 +15380,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15308,7 +15393,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -15341,7 +15426,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15353,7 +15438,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15366,7 +15451,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -15408,7 +15493,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15420,7 +15505,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15433,7 +15518,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15574,7 +15659,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15586,7 +15671,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15599,7 +15684,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15634,7 +15719,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15646,7 +15731,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15659,7 +15744,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15684,7 +15769,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15696,7 +15781,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15709,7 +15794,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 type Location struct {
@@ -15725,7 +15810,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15737,7 +15822,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15750,7 +15835,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Location) GetCluster() string {
@@ -15798,7 +15883,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15810,7 +15895,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15823,7 +15908,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15847,7 +15932,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15859,7 +15944,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15872,7 +15957,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15950,7 +16035,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15962,7 +16047,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15975,7 +16060,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Complete) GetTask() string {
@@ -16224,7 +16309,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16236,7 +16321,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16249,7 +16334,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -16306,7 +16391,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16318,7 +16403,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16331,7 +16416,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Item) GetKey() string {
@@ -16373,7 +16458,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16385,7 +16470,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16398,7 +16483,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -16432,7 +16517,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16444,7 +16529,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16457,7 +16542,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -16506,7 +16591,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16518,7 +16603,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16531,7 +16616,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Executable) GetArch() string {
@@ -16559,7 +16644,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16571,7 +16656,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16584,7 +16669,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16619,7 +16704,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16631,7 +16716,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16644,7 +16729,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16680,7 +16765,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16692,7 +16777,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16705,7 +16790,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16746,7 +16831,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16758,7 +16843,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16771,7 +16856,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16799,7 +16884,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16811,7 +16896,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16824,7 +16909,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16860,7 +16945,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16872,7 +16957,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16885,7 +16970,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16926,7 +17011,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16938,7 +17023,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16951,7 +17036,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16986,7 +17071,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16998,7 +17083,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17011,7 +17096,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -17249,7 +17334,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17261,7 +17346,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17274,7 +17359,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -17380,7 +17465,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17392,7 +17477,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17405,7 +17490,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Assign) GetTask() string {
@@ -17831,7 +17916,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17843,7 +17928,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17856,7 +17941,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Feed) GetJob() string {
@@ -17926,7 +18011,7 @@ type ProductRange struct {
 
 func (x *ProductRange) Reset() {
 	*x = ProductRange{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17938,7 +18023,7 @@ func (x *ProductRange) String() string {
 func (*ProductRange) ProtoMessage() {}
 
 func (x *ProductRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17951,7 +18036,7 @@ func (x *ProductRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRange.ProtoReflect.Descriptor instead.
 func (*ProductRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ProductRange) GetCount() uint32 {
@@ -18031,7 +18116,7 @@ type ProductRequest struct {
 
 func (x *ProductRequest) Reset() {
 	*x = ProductRequest{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18043,7 +18128,7 @@ func (x *ProductRequest) String() string {
 func (*ProductRequest) ProtoMessage() {}
 
 func (x *ProductRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18056,7 +18141,7 @@ func (x *ProductRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRequest.ProtoReflect.Descriptor instead.
 func (*ProductRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ProductRequest) GetNumber() uint64 {
@@ -18104,7 +18189,7 @@ type ProductReply struct {
 
 func (x *ProductReply) Reset() {
 	*x = ProductReply{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18116,7 +18201,7 @@ func (x *ProductReply) String() string {
 func (*ProductReply) ProtoMessage() {}
 
 func (x *ProductReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18129,7 +18214,7 @@ func (x *ProductReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductReply.ProtoReflect.Descriptor instead.
 func (*ProductReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ProductReply) GetNumber() uint64 {
@@ -18173,7 +18258,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18185,7 +18270,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18198,7 +18283,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -18307,7 +18392,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18319,7 +18404,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18332,7 +18417,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Dependency) GetTask() string {
@@ -18389,7 +18474,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18401,7 +18486,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18414,7 +18499,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -18449,7 +18534,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18461,7 +18546,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18474,7 +18559,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *TimerChange) GetName() string {
@@ -18503,7 +18588,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18515,7 +18600,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18528,7 +18613,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -18559,7 +18644,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18571,7 +18656,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18584,7 +18669,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -18624,7 +18709,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18636,7 +18721,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18649,7 +18734,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18698,7 +18783,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18710,7 +18795,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18723,7 +18808,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18752,7 +18837,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18764,7 +18849,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18777,7 +18862,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18813,7 +18898,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18825,7 +18910,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18838,7 +18923,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18875,7 +18960,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18887,7 +18972,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18900,7 +18985,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18948,7 +19033,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18960,7 +19045,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18973,7 +19058,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Commit) GetId() string {
@@ -19022,7 +19107,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19034,7 +19119,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19047,7 +19132,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -19099,7 +19184,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19111,7 +19196,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19124,7 +19209,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -19173,7 +19258,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19185,7 +19270,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19198,7 +19283,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -19226,7 +19311,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19238,7 +19323,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19251,7 +19336,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -19284,7 +19369,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19296,7 +19381,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19309,7 +19394,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -19368,7 +19453,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19380,7 +19465,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19393,7 +19478,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -19447,7 +19532,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19459,7 +19544,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19472,7 +19557,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 type StoreLoopsRequest struct {
@@ -19483,7 +19568,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19495,7 +19580,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19508,7 +19593,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 type StoreLoopsReply struct {
@@ -19521,7 +19606,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19533,7 +19618,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19546,7 +19631,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -19572,7 +19657,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19584,7 +19669,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19597,7 +19682,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -19618,7 +19703,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19630,7 +19715,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19643,7 +19728,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19675,7 +19760,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19687,7 +19772,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19700,7 +19785,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 type TrustReply struct {
@@ -19712,7 +19797,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19724,7 +19809,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19737,7 +19822,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19761,7 +19846,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19773,7 +19858,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19786,7 +19871,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Security) GetMode() string {
@@ -19839,7 +19924,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19851,7 +19936,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19864,7 +19949,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Token) GetId() string {
@@ -19970,7 +20055,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19982,7 +20067,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19995,7 +20080,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -20029,7 +20114,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20041,7 +20126,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20054,7 +20139,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -20073,7 +20158,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20085,7 +20170,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20098,7 +20183,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -20117,7 +20202,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20129,7 +20214,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20142,7 +20227,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -20163,7 +20248,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20175,7 +20260,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20188,7 +20273,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -20215,7 +20300,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20227,7 +20312,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20240,7 +20325,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RenewToken) GetId() string {
@@ -20260,7 +20345,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20272,7 +20357,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20285,7 +20370,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -20304,7 +20389,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20316,7 +20401,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20329,7 +20414,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -20353,7 +20438,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20365,7 +20450,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20378,7 +20463,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -20433,7 +20518,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20445,7 +20530,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20458,7 +20543,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -20477,7 +20562,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20489,7 +20574,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20502,7 +20587,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -20515,7 +20600,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20527,7 +20612,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20540,7 +20625,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -20562,7 +20647,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20574,7 +20659,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20587,7 +20672,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Enroll) GetNode() string {
@@ -20620,7 +20705,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20632,7 +20717,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20645,7 +20730,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20658,7 +20743,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20670,7 +20755,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20683,7 +20768,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20711,7 +20796,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20723,7 +20808,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20736,7 +20821,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20811,7 +20896,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20823,7 +20908,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20836,7 +20921,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20885,7 +20970,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20897,7 +20982,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20910,7 +20995,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *GetStep) GetId() string {
@@ -20951,7 +21036,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20963,7 +21048,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20976,7 +21061,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -21057,7 +21142,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21069,7 +21154,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21082,7 +21167,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -21195,7 +21280,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21207,7 +21292,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21220,7 +21305,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{224}
+	return file_farm_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -21264,7 +21349,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21276,7 +21361,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21289,7 +21374,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{225}
+	return file_farm_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -21330,7 +21415,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[226]
+	mi := &file_farm_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21342,7 +21427,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[226]
+	mi := &file_farm_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21355,7 +21440,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{226}
+	return file_farm_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -21426,7 +21511,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[227]
+	mi := &file_farm_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21438,7 +21523,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[227]
+	mi := &file_farm_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21451,7 +21536,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{227}
+	return file_farm_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *Step) GetId() string {
@@ -21795,7 +21880,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[228]
+	mi := &file_farm_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21807,7 +21892,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[228]
+	mi := &file_farm_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21820,7 +21905,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{228}
+	return file_farm_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -22359,11 +22444,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x12\n" +
 	"\x04call\x18\x03 \x01(\tR\x04call\x12\x1b\n" +
-	"\tfold_call\x18\x04 \x01(\tR\bfoldCall\"W\n" +
+	"\tfold_call\x18\x04 \x01(\tR\bfoldCall\"y\n" +
 	"\bFindings\x12,\n" +
 	"\bfindings\x18\x01 \x03(\v2\x10.farm.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
-	"input_type\x18\x02 \x01(\fR\tinputType\"\xb7\x01\n" +
+	"input_type\x18\x02 \x01(\fR\tinputType\x12 \n" +
+	"\vresult_type\x18\xa6\x13 \x01(\fR\n" +
+	"resultType\"\xb7\x01\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1a\n" +
@@ -22375,7 +22462,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xdc\a\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\x92\b\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -22405,14 +22492,20 @@ const file_farm_proto_rawDesc = "" +
 	"\bfrom_all\x18\x9f\x13 \x03(\tR\afromAll\x12\x15\n" +
 	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x12\x1e\n" +
 	"\n" +
-	"input_type\x18\xa1\x13 \x01(\fR\tinputType\x1a8\n" +
+	"input_type\x18\xa1\x13 \x01(\fR\tinputType\x124\n" +
+	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignature\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a;\n" +
 	"\rFoldArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
+	"\fJobSignature\x12\x18\n" +
+	"\aresults\x18\x01 \x01(\fR\aresults\x12\x1e\n" +
+	"\n" +
+	"parameters\x18\x02 \x03(\tR\n" +
+	"parameters\"\xa0\x01\n" +
 	"\x04Here\x12'\n" +
 	"\x06folder\x18\x01 \x01(\v2\x0f.farm.v1.FileIDR\x06folder\x12#\n" +
 	"\x04mark\x18\x02 \x01(\v2\x0f.farm.v1.FileIDR\x04mark\x12\x12\n" +
@@ -22822,13 +22915,15 @@ const file_farm_proto_rawDesc = "" +
 	"ItemChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
-	"\x06change\x18\x03 \x01(\tR\x06change\"\x80\x01\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"\xa2\x01\n" +
 	"\fListMapTasks\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
 	"\x06inputs\x18\x03 \x01(\rR\x06inputs\x12\x15\n" +
 	"\x05check\x18\xbc\x05 \x01(\bR\x05check\x12\x19\n" +
-	"\bskip_gap\x18F \x01(\bR\askipGap\"\xd0\x01\n" +
+	"\bskip_gap\x18F \x01(\bR\askipGap\x12 \n" +
+	"\vonly_inputs\x18\xa6\x13 \x01(\bR\n" +
+	"onlyInputs\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -22907,7 +23002,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xeb\x0e\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xa1\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -22984,7 +23079,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x12\x19\n" +
 	"\askipped\x18\xa1\x13 \x01(\x04R\askipped\x12$\n" +
 	"\rskipped_tasks\x18\xa2\x13 \x01(\x04R\fskippedTasks\x12%\n" +
-	"\x06stages\x18\xa3\x13 \x03(\v2\f.farm.v1.JobR\x06stagesB\r\n" +
+	"\x06stages\x18\xa3\x13 \x03(\v2\f.farm.v1.JobR\x06stages\x124\n" +
+	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignatureB\r\n" +
 	"\v_stopped_at\"u\n" +
 	"\tJobWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -23923,7 +24019,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 240)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23990,187 +24086,188 @@ var file_farm_proto_goTypes = []any{
 	(*Finding)(nil),           // 62: farm.v1.Finding
 	(*OpenJob)(nil),           // 63: farm.v1.OpenJob
 	(*JobSpec)(nil),           // 64: farm.v1.JobSpec
-	(*Here)(nil),              // 65: farm.v1.Here
-	(*FileID)(nil),            // 66: farm.v1.FileID
-	(*SealJob)(nil),           // 67: farm.v1.SealJob
-	(*GetJob)(nil),            // 68: farm.v1.GetJob
-	(*LimitJob)(nil),          // 69: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 70: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 71: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 72: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 73: farm.v1.JobLimits
-	(*Receipt)(nil),           // 74: farm.v1.Receipt
-	(*ListJobs)(nil),          // 75: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 76: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 77: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 78: farm.v1.StopWorker
-	(*Task)(nil),              // 79: farm.v1.Task
-	(*AttemptLog)(nil),        // 80: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 81: farm.v1.TaskError
-	(*Outcome)(nil),           // 82: farm.v1.Outcome
-	(*SlowStep)(nil),          // 83: farm.v1.SlowStep
-	(*InputError)(nil),        // 84: farm.v1.InputError
-	(*FailureList)(nil),       // 85: farm.v1.FailureList
-	(*Failure)(nil),           // 86: farm.v1.Failure
-	(*TaskList)(nil),          // 87: farm.v1.TaskList
-	(*InputRange)(nil),        // 88: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 89: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 90: farm.v1.GetActivity
-	(*Activity)(nil),          // 91: farm.v1.Activity
-	(*CountCalls)(nil),        // 92: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 93: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 94: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 95: farm.v1.GetOverview
-	(*Overview)(nil),          // 96: farm.v1.Overview
-	(*QueueActivity)(nil),     // 97: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 98: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 99: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 100: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 101: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 102: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 103: farm.v1.GetWork
-	(*TaskWork)(nil),          // 104: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 105: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 106: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 107: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 108: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 109: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 110: farm.v1.Variable
-	(*NamespaceList)(nil),     // 111: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 112: farm.v1.Namespace
-	(*History)(nil),           // 113: farm.v1.History
-	(*Version)(nil),           // 114: farm.v1.Version
-	(*ListMessages)(nil),      // 115: farm.v1.ListMessages
-	(*MessageList)(nil),       // 116: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 117: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 118: farm.v1.Declaration
-	(*Job)(nil),               // 119: farm.v1.Job
-	(*JobWorker)(nil),         // 120: farm.v1.JobWorker
-	(*Straggler)(nil),         // 121: farm.v1.Straggler
-	(*JobWait)(nil),           // 122: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 123: farm.v1.RemoveJob
-	(*JobList)(nil),           // 124: farm.v1.JobList
-	(*Status)(nil),            // 125: farm.v1.Status
-	(*Retention)(nil),         // 126: farm.v1.Retention
-	(*QueueRetention)(nil),    // 127: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 128: farm.v1.Cautions
-	(*Problem)(nil),           // 129: farm.v1.Problem
-	(*LimitUsage)(nil),        // 130: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 131: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 132: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 133: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 134: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 135: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 136: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 137: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 138: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 139: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 140: farm.v1.TidyReply
-	(*Mark)(nil),              // 141: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 142: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 143: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 144: farm.v1.WatchRequest
-	(*Event)(nil),             // 145: farm.v1.Event
-	(*Output)(nil),            // 146: farm.v1.Output
-	(*Progress)(nil),          // 147: farm.v1.Progress
-	(*FromWorker)(nil),        // 148: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 149: farm.v1.WavePiece
-	(*DraftName)(nil),         // 150: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 151: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 152: farm.v1.CheckpointReply
-	(*Use)(nil),               // 153: farm.v1.Use
-	(*SlotShortage)(nil),      // 154: farm.v1.SlotShortage
-	(*Slots)(nil),             // 155: farm.v1.Slots
-	(*Hello)(nil),             // 156: farm.v1.Hello
-	(*Resources)(nil),         // 157: farm.v1.Resources
-	(*Usage)(nil),             // 158: farm.v1.Usage
-	(*LocateRequest)(nil),     // 159: farm.v1.LocateRequest
-	(*Location)(nil),          // 160: farm.v1.Location
-	(*Piece)(nil),             // 161: farm.v1.Piece
-	(*AttemptRef)(nil),        // 162: farm.v1.AttemptRef
-	(*Complete)(nil),          // 163: farm.v1.Complete
-	(*Condition)(nil),         // 164: farm.v1.Condition
-	(*Item)(nil),              // 165: farm.v1.Item
-	(*Manifest)(nil),          // 166: farm.v1.Manifest
-	(*Attachments)(nil),       // 167: farm.v1.Attachments
-	(*Executable)(nil),        // 168: farm.v1.Executable
-	(*OfferParts)(nil),        // 169: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 170: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 171: farm.v1.PutParts
-	(*PartsKept)(nil),         // 172: farm.v1.PartsKept
-	(*GetParts)(nil),          // 173: farm.v1.GetParts
-	(*PartsFound)(nil),        // 174: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 175: farm.v1.ToWorker
-	(*Instruction)(nil),       // 176: farm.v1.Instruction
-	(*Welcome)(nil),           // 177: farm.v1.Welcome
-	(*Assign)(nil),            // 178: farm.v1.Assign
-	(*Feed)(nil),              // 179: farm.v1.Feed
-	(*ProductRange)(nil),      // 180: farm.v1.ProductRange
-	(*ProductRequest)(nil),    // 181: farm.v1.ProductRequest
-	(*ProductReply)(nil),      // 182: farm.v1.ProductReply
-	(*StepPlace)(nil),         // 183: farm.v1.StepPlace
-	(*Dependency)(nil),        // 184: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 185: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 186: farm.v1.TimerChange
-	(*Misfit)(nil),            // 187: farm.v1.Misfit
-	(*Load)(nil),              // 188: farm.v1.Load
-	(*Shared)(nil),            // 189: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 190: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 191: farm.v1.Stamp
-	(*Access)(nil),            // 192: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 193: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 194: farm.v1.Commit
-	(*ReadVariables)(nil),     // 195: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 196: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 197: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 198: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 199: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 200: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 201: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 202: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 203: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 204: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 205: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 206: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 207: farm.v1.TrustReply
-	(*Security)(nil),          // 208: farm.v1.Security
-	(*Token)(nil),             // 209: farm.v1.Token
-	(*CreateToken)(nil),       // 210: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 211: farm.v1.ListTokens
-	(*TokenList)(nil),         // 212: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 213: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 214: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 215: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 216: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 217: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 218: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 219: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 220: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 221: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 222: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 223: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 224: farm.v1.BackupData
-	(*OpenStep)(nil),          // 225: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 226: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 227: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 228: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 229: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 230: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 231: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 232: farm.v1.ListLoops
-	(*Step)(nil),              // 233: farm.v1.Step
-	(*LoopList)(nil),          // 234: farm.v1.LoopList
-	nil,                       // 235: farm.v1.Work.ArgsEntry
-	nil,                       // 236: farm.v1.Work.FilesEntry
-	nil,                       // 237: farm.v1.Submit.ResourcesEntry
-	nil,                       // 238: farm.v1.JobSpec.FilesEntry
-	nil,                       // 239: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 240: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 241: farm.v1.Overview.TasksEntry
-	nil,                       // 242: farm.v1.TaskWork.FilesEntry
-	nil,                       // 243: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 244: farm.v1.Resources.CountedEntry
-	nil,                       // 245: farm.v1.Step.ObstaclesEntry
+	(*JobSignature)(nil),      // 65: farm.v1.JobSignature
+	(*Here)(nil),              // 66: farm.v1.Here
+	(*FileID)(nil),            // 67: farm.v1.FileID
+	(*SealJob)(nil),           // 68: farm.v1.SealJob
+	(*GetJob)(nil),            // 69: farm.v1.GetJob
+	(*LimitJob)(nil),          // 70: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 71: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 72: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 73: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 74: farm.v1.JobLimits
+	(*Receipt)(nil),           // 75: farm.v1.Receipt
+	(*ListJobs)(nil),          // 76: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 77: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 78: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 79: farm.v1.StopWorker
+	(*Task)(nil),              // 80: farm.v1.Task
+	(*AttemptLog)(nil),        // 81: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 82: farm.v1.TaskError
+	(*Outcome)(nil),           // 83: farm.v1.Outcome
+	(*SlowStep)(nil),          // 84: farm.v1.SlowStep
+	(*InputError)(nil),        // 85: farm.v1.InputError
+	(*FailureList)(nil),       // 86: farm.v1.FailureList
+	(*Failure)(nil),           // 87: farm.v1.Failure
+	(*TaskList)(nil),          // 88: farm.v1.TaskList
+	(*InputRange)(nil),        // 89: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 90: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 91: farm.v1.GetActivity
+	(*Activity)(nil),          // 92: farm.v1.Activity
+	(*CountCalls)(nil),        // 93: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 94: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 95: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 96: farm.v1.GetOverview
+	(*Overview)(nil),          // 97: farm.v1.Overview
+	(*QueueActivity)(nil),     // 98: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 99: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 100: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 101: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 102: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 103: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 104: farm.v1.GetWork
+	(*TaskWork)(nil),          // 105: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 106: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 107: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 108: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 109: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 110: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 111: farm.v1.Variable
+	(*NamespaceList)(nil),     // 112: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 113: farm.v1.Namespace
+	(*History)(nil),           // 114: farm.v1.History
+	(*Version)(nil),           // 115: farm.v1.Version
+	(*ListMessages)(nil),      // 116: farm.v1.ListMessages
+	(*MessageList)(nil),       // 117: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 118: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 119: farm.v1.Declaration
+	(*Job)(nil),               // 120: farm.v1.Job
+	(*JobWorker)(nil),         // 121: farm.v1.JobWorker
+	(*Straggler)(nil),         // 122: farm.v1.Straggler
+	(*JobWait)(nil),           // 123: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 124: farm.v1.RemoveJob
+	(*JobList)(nil),           // 125: farm.v1.JobList
+	(*Status)(nil),            // 126: farm.v1.Status
+	(*Retention)(nil),         // 127: farm.v1.Retention
+	(*QueueRetention)(nil),    // 128: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 129: farm.v1.Cautions
+	(*Problem)(nil),           // 130: farm.v1.Problem
+	(*LimitUsage)(nil),        // 131: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 132: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 133: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 134: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 135: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 136: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 137: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 138: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 139: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 140: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 141: farm.v1.TidyReply
+	(*Mark)(nil),              // 142: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 143: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 144: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 145: farm.v1.WatchRequest
+	(*Event)(nil),             // 146: farm.v1.Event
+	(*Output)(nil),            // 147: farm.v1.Output
+	(*Progress)(nil),          // 148: farm.v1.Progress
+	(*FromWorker)(nil),        // 149: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 150: farm.v1.WavePiece
+	(*DraftName)(nil),         // 151: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 152: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 153: farm.v1.CheckpointReply
+	(*Use)(nil),               // 154: farm.v1.Use
+	(*SlotShortage)(nil),      // 155: farm.v1.SlotShortage
+	(*Slots)(nil),             // 156: farm.v1.Slots
+	(*Hello)(nil),             // 157: farm.v1.Hello
+	(*Resources)(nil),         // 158: farm.v1.Resources
+	(*Usage)(nil),             // 159: farm.v1.Usage
+	(*LocateRequest)(nil),     // 160: farm.v1.LocateRequest
+	(*Location)(nil),          // 161: farm.v1.Location
+	(*Piece)(nil),             // 162: farm.v1.Piece
+	(*AttemptRef)(nil),        // 163: farm.v1.AttemptRef
+	(*Complete)(nil),          // 164: farm.v1.Complete
+	(*Condition)(nil),         // 165: farm.v1.Condition
+	(*Item)(nil),              // 166: farm.v1.Item
+	(*Manifest)(nil),          // 167: farm.v1.Manifest
+	(*Attachments)(nil),       // 168: farm.v1.Attachments
+	(*Executable)(nil),        // 169: farm.v1.Executable
+	(*OfferParts)(nil),        // 170: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 171: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 172: farm.v1.PutParts
+	(*PartsKept)(nil),         // 173: farm.v1.PartsKept
+	(*GetParts)(nil),          // 174: farm.v1.GetParts
+	(*PartsFound)(nil),        // 175: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 176: farm.v1.ToWorker
+	(*Instruction)(nil),       // 177: farm.v1.Instruction
+	(*Welcome)(nil),           // 178: farm.v1.Welcome
+	(*Assign)(nil),            // 179: farm.v1.Assign
+	(*Feed)(nil),              // 180: farm.v1.Feed
+	(*ProductRange)(nil),      // 181: farm.v1.ProductRange
+	(*ProductRequest)(nil),    // 182: farm.v1.ProductRequest
+	(*ProductReply)(nil),      // 183: farm.v1.ProductReply
+	(*StepPlace)(nil),         // 184: farm.v1.StepPlace
+	(*Dependency)(nil),        // 185: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 186: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 187: farm.v1.TimerChange
+	(*Misfit)(nil),            // 188: farm.v1.Misfit
+	(*Load)(nil),              // 189: farm.v1.Load
+	(*Shared)(nil),            // 190: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 191: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 192: farm.v1.Stamp
+	(*Access)(nil),            // 193: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 194: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 195: farm.v1.Commit
+	(*ReadVariables)(nil),     // 196: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 197: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 198: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 199: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 200: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 201: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 202: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 203: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 204: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 205: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 206: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 207: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 208: farm.v1.TrustReply
+	(*Security)(nil),          // 209: farm.v1.Security
+	(*Token)(nil),             // 210: farm.v1.Token
+	(*CreateToken)(nil),       // 211: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 212: farm.v1.ListTokens
+	(*TokenList)(nil),         // 213: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 214: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 215: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 216: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 217: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 218: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 219: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 220: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 221: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 222: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 223: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 224: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 225: farm.v1.BackupData
+	(*OpenStep)(nil),          // 226: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 227: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 228: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 229: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 230: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 231: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 232: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 233: farm.v1.ListLoops
+	(*Step)(nil),              // 234: farm.v1.Step
+	(*LoopList)(nil),          // 235: farm.v1.LoopList
+	nil,                       // 236: farm.v1.Work.ArgsEntry
+	nil,                       // 237: farm.v1.Work.FilesEntry
+	nil,                       // 238: farm.v1.Submit.ResourcesEntry
+	nil,                       // 239: farm.v1.JobSpec.FilesEntry
+	nil,                       // 240: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 241: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 242: farm.v1.Overview.TasksEntry
+	nil,                       // 243: farm.v1.TaskWork.FilesEntry
+	nil,                       // 244: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 245: farm.v1.Resources.CountedEntry
+	nil,                       // 246: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -24180,21 +24277,21 @@ var file_farm_proto_depIdxs = []int32{
 	44,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	47,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	48,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	89,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	95,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	100, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	103, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	105, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	90,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	92,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	90,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	96,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	101, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	104, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	106, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	91,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	93,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
 	46,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
 	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	109, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	115, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	225, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	226, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	227, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	232, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	110, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	116, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	226, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	227, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	228, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	233, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	51,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -24205,20 +24302,20 @@ var file_farm_proto_depIdxs = []int32{
 	56,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	57,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	58,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	195, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	194, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	196, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	195, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	60,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	63,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	67,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	68,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	70,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	69,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	123, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	74,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	75,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	71,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	72,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	76,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	68,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	69,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	71,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	70,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	124, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	75,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	76,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	72,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	73,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	77,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	37,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	38,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	16,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -24233,68 +24330,68 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
 	34,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
 	35,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	77,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	78,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	78,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	79,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	210, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	211, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	213, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	215, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	214, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	216, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	219, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	220, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	221, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	222, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	131, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	132, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	211, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	212, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	214, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	216, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	215, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	217, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	220, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	221, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	222, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	223, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	132, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	133, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	79,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	87,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	96,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	101, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	104, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	106, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	91,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	93,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	116, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	233, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	234, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	110, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	196, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	111, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	112, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	113, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	80,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	88,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	97,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	102, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	105, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	107, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	92,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	94,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	117, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	234, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	235, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	111, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	197, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	112, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	113, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	114, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
 	61,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	119, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	124, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	85,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	74,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	125, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	120, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	125, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	86,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	75,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	126, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
 	40,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	21,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	22,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	27,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
 	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	142, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	143, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	208, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	212, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	217, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	209, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	213, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	218, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
 	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
-	235, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	236, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	236, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	88,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	237, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	89,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
 	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
 	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	237, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	167, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	238, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	168, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
 	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	10,  // 124: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -24313,254 +24410,256 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 137: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	39,  // 138: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	42,  // 139: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	166, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	165, // 141: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	167, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	166, // 141: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	59,  // 142: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	166, // 143: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
+	167, // 143: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
 	15,  // 144: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
 	62,  // 145: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	64,  // 146: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	238, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	167, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	239, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	65,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	239, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	168, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	240, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	66,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	2,   // 151: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
-	66,  // 152: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	66,  // 153: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	81,  // 154: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	128, // 155: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	84,  // 156: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	84,  // 157: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	166, // 158: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	166, // 159: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	147, // 160: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	80,  // 161: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	15,  // 162: farm.v1.Task.options:type_name -> farm.v1.Submit
-	166, // 163: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	240, // 164: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	13,  // 165: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	14,  // 166: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	83,  // 167: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	81,  // 168: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	158, // 169: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	81,  // 170: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	84,  // 171: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	84,  // 172: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	166, // 173: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	14,  // 174: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	83,  // 175: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	81,  // 176: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	86,  // 177: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	81,  // 178: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	79,  // 179: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	88,  // 180: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	48,  // 181: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	79,  // 182: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	79,  // 183: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	79,  // 184: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	79,  // 185: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	94,  // 186: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	241, // 187: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	97,  // 188: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	98,  // 189: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	98,  // 190: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	98,  // 191: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	98,  // 192: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	98,  // 193: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	99,  // 194: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	98,  // 195: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	121, // 196: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	102, // 197: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	158, // 198: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	12,  // 199: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	242, // 200: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	167, // 201: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	107, // 202: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	108, // 203: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	166, // 204: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	112, // 205: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	117, // 206: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	118, // 207: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	165, // 208: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	114, // 209: farm.v1.History.versions:type_name -> farm.v1.Version
-	79,  // 210: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	243, // 211: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	79,  // 212: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	64,  // 213: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	73,  // 214: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	122, // 215: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	121, // 216: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	120, // 217: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	119, // 218: farm.v1.Job.stages:type_name -> farm.v1.Job
-	119, // 219: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	133, // 220: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	142, // 221: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	41,  // 222: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	208, // 223: farm.v1.Status.security:type_name -> farm.v1.Security
-	129, // 224: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	126, // 225: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	127, // 226: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	141, // 227: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	198, // 228: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	130, // 229: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	134, // 230: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	157, // 231: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	157, // 232: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	143, // 233: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	146, // 234: farm.v1.Event.output:type_name -> farm.v1.Output
-	147, // 235: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	79,  // 236: farm.v1.Event.task:type_name -> farm.v1.Task
-	156, // 237: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	163, // 238: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	162, // 239: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	162, // 240: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	146, // 241: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	147, // 242: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	155, // 243: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	151, // 244: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	153, // 245: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	150, // 246: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	149, // 247: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	181, // 248: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
-	166, // 249: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 250: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	166, // 251: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	154, // 252: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	162, // 253: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	162, // 254: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	157, // 255: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	244, // 256: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 257: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	165, // 258: farm.v1.Complete.put:type_name -> farm.v1.Item
-	82,  // 259: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 260: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	186, // 261: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	187, // 262: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	192, // 263: farm.v1.Complete.access:type_name -> farm.v1.Access
-	164, // 264: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	166, // 265: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	158, // 266: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	166, // 267: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	166, // 268: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	168, // 269: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	166, // 270: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	166, // 271: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	166, // 272: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	166, // 273: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	166, // 274: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 275: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 276: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 277: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	176, // 278: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	177, // 279: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	178, // 280: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	162, // 281: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	162, // 282: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	162, // 283: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	162, // 284: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	152, // 285: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	177, // 286: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	150, // 287: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	149, // 288: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	182, // 289: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
-	64,  // 290: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	188, // 291: farm.v1.Assign.load:type_name -> farm.v1.Load
-	189, // 292: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	166, // 293: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	184, // 294: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	185, // 295: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	157, // 296: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	167, // 297: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	183, // 298: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	179, // 299: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
-	180, // 300: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
-	81,  // 301: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
-	82,  // 302: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
-	166, // 303: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
-	166, // 304: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
-	180, // 305: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
-	166, // 306: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	165, // 307: farm.v1.Load.items:type_name -> farm.v1.Item
-	190, // 308: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	162, // 309: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	191, // 310: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	165, // 311: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	191, // 312: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	193, // 313: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 314: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	165, // 315: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	192, // 316: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 317: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	191, // 318: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	191, // 319: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	197, // 320: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	110, // 321: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 322: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	198, // 323: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	198, // 324: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 325: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 326: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	209, // 327: farm.v1.Security.token:type_name -> farm.v1.Token
-	209, // 328: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	209, // 329: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	218, // 330: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 331: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 332: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	228, // 333: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	230, // 334: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	231, // 335: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	166, // 336: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	230, // 337: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	229, // 338: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	245, // 339: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	79,  // 340: farm.v1.Step.failed:type_name -> farm.v1.Task
-	233, // 341: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	233, // 342: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 343: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 344: farm.v1.Farm.One:input_type -> farm.v1.Call
-	144, // 345: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	223, // 346: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	148, // 347: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	159, // 348: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	161, // 349: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	169, // 350: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	171, // 351: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	173, // 352: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	135, // 353: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	173, // 354: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	137, // 355: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	139, // 356: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	199, // 357: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	200, // 358: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	204, // 359: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	201, // 360: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	202, // 361: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	206, // 362: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 363: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 364: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	145, // 365: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	224, // 366: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	175, // 367: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	160, // 368: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	161, // 369: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	170, // 370: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	172, // 371: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	174, // 372: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	136, // 373: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	174, // 374: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	138, // 375: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	140, // 376: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	133, // 377: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	205, // 378: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	205, // 379: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	205, // 380: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	203, // 381: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	207, // 382: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	363, // [363:383] is the sub-list for method output_type
-	343, // [343:363] is the sub-list for method input_type
-	343, // [343:343] is the sub-list for extension type_name
-	343, // [343:343] is the sub-list for extension extendee
-	0,   // [0:343] is the sub-list for field type_name
+	65,  // 152: farm.v1.JobSpec.signature:type_name -> farm.v1.JobSignature
+	67,  // 153: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	67,  // 154: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	82,  // 155: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	129, // 156: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	85,  // 157: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	85,  // 158: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	167, // 159: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	167, // 160: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	148, // 161: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	81,  // 162: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	15,  // 163: farm.v1.Task.options:type_name -> farm.v1.Submit
+	167, // 164: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	241, // 165: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	13,  // 166: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	14,  // 167: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	84,  // 168: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	82,  // 169: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	159, // 170: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	82,  // 171: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	85,  // 172: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	85,  // 173: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	167, // 174: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	14,  // 175: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	84,  // 176: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	82,  // 177: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	87,  // 178: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	82,  // 179: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	80,  // 180: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	89,  // 181: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	48,  // 182: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	80,  // 183: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	80,  // 184: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	80,  // 185: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	80,  // 186: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	95,  // 187: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	242, // 188: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	98,  // 189: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	99,  // 190: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	99,  // 191: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	99,  // 192: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	99,  // 193: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	99,  // 194: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	100, // 195: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	99,  // 196: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	122, // 197: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	103, // 198: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	159, // 199: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	12,  // 200: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	243, // 201: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	168, // 202: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	108, // 203: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	109, // 204: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	167, // 205: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	113, // 206: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	118, // 207: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	119, // 208: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	166, // 209: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	115, // 210: farm.v1.History.versions:type_name -> farm.v1.Version
+	80,  // 211: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	244, // 212: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	80,  // 213: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	64,  // 214: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	74,  // 215: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	123, // 216: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	122, // 217: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	121, // 218: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	120, // 219: farm.v1.Job.stages:type_name -> farm.v1.Job
+	65,  // 220: farm.v1.Job.signature:type_name -> farm.v1.JobSignature
+	120, // 221: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	134, // 222: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	143, // 223: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	41,  // 224: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	209, // 225: farm.v1.Status.security:type_name -> farm.v1.Security
+	130, // 226: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	127, // 227: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	128, // 228: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	142, // 229: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	199, // 230: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	131, // 231: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	135, // 232: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	158, // 233: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	158, // 234: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	144, // 235: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	147, // 236: farm.v1.Event.output:type_name -> farm.v1.Output
+	148, // 237: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	80,  // 238: farm.v1.Event.task:type_name -> farm.v1.Task
+	157, // 239: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	164, // 240: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	163, // 241: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	163, // 242: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	147, // 243: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	148, // 244: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	156, // 245: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	152, // 246: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	154, // 247: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	151, // 248: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	150, // 249: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	182, // 250: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
+	167, // 251: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 252: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	167, // 253: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	155, // 254: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	163, // 255: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	163, // 256: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	158, // 257: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	245, // 258: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 259: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	166, // 260: farm.v1.Complete.put:type_name -> farm.v1.Item
+	83,  // 261: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 262: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	187, // 263: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	188, // 264: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	193, // 265: farm.v1.Complete.access:type_name -> farm.v1.Access
+	165, // 266: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	167, // 267: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	159, // 268: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	167, // 269: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	167, // 270: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	169, // 271: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	167, // 272: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	167, // 273: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	167, // 274: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	167, // 275: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	167, // 276: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 277: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 278: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 279: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	177, // 280: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	178, // 281: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	179, // 282: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	163, // 283: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	163, // 284: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	163, // 285: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	163, // 286: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	153, // 287: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	178, // 288: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	151, // 289: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	150, // 290: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	183, // 291: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
+	64,  // 292: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	189, // 293: farm.v1.Assign.load:type_name -> farm.v1.Load
+	190, // 294: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	167, // 295: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	185, // 296: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	186, // 297: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	158, // 298: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	168, // 299: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	184, // 300: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	180, // 301: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
+	181, // 302: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	82,  // 303: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	83,  // 304: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	167, // 305: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	167, // 306: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	181, // 307: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	167, // 308: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	166, // 309: farm.v1.Load.items:type_name -> farm.v1.Item
+	191, // 310: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	163, // 311: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	192, // 312: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	166, // 313: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	192, // 314: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	194, // 315: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 316: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	166, // 317: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	193, // 318: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 319: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	192, // 320: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	192, // 321: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	198, // 322: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	111, // 323: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 324: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	199, // 325: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	199, // 326: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 327: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 328: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	210, // 329: farm.v1.Security.token:type_name -> farm.v1.Token
+	210, // 330: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	210, // 331: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	219, // 332: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 333: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 334: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	229, // 335: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	231, // 336: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	232, // 337: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	167, // 338: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	231, // 339: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	230, // 340: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	246, // 341: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	80,  // 342: farm.v1.Step.failed:type_name -> farm.v1.Task
+	234, // 343: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	234, // 344: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 345: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 346: farm.v1.Farm.One:input_type -> farm.v1.Call
+	145, // 347: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	224, // 348: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	149, // 349: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	160, // 350: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	162, // 351: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	170, // 352: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	172, // 353: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	174, // 354: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	136, // 355: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	174, // 356: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	138, // 357: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	140, // 358: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	200, // 359: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	201, // 360: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	205, // 361: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	202, // 362: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	203, // 363: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	207, // 364: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 365: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 366: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	146, // 367: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	225, // 368: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	176, // 369: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	161, // 370: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	162, // 371: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	171, // 372: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	173, // 373: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	175, // 374: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	137, // 375: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	175, // 376: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	139, // 377: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	141, // 378: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	134, // 379: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	206, // 380: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	206, // 381: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	206, // 382: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	204, // 383: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	208, // 384: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	365, // [365:385] is the sub-list for method output_type
+	345, // [345:365] is the sub-list for method input_type
+	345, // [345:345] is the sub-list for extension type_name
+	345, // [345:345] is the sub-list for extension extendee
+	0,   // [0:345] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -24679,16 +24778,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[32].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[35].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[59].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[63].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[113].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[139].OneofWrappers = []any{
+	file_farm_proto_msgTypes[60].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[64].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[114].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[140].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[170].OneofWrappers = []any{
+	file_farm_proto_msgTypes[171].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -24704,14 +24803,14 @@ func file_farm_proto_init() {
 		(*Instruction_Piece)(nil),
 		(*Instruction_Products)(nil),
 	}
-	file_farm_proto_msgTypes[193].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[194].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   240,
+			NumMessages:   241,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
