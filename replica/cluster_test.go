@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/base/net/ports/portstest"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
 	"farm/internal/dev/tier"
@@ -166,6 +167,24 @@ func TestAnyNodeTakesAnyCall(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestNodesWithSlowDisksAnswer(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		for _, cfg := range c.cfg {
+			t.Cleanup(failpoint.Hold("status.before-hash", cfg.ID))
+		}
+		v := dial(t, c.nodes[0].API()).call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
+		if len(v.GetNodes()) != 3 {
+			t.Fatalf("status: %v", v)
+		}
+		for _, n := range v.Nodes {
+			if !n.Reachable || n.Hash != "" {
+				t.Errorf("node %s: reachable is %v and the hash is %q, want true and none", n.Id, n.Reachable, n.Hash)
+			}
+		}
+	})
 }
 
 func TestReplicasHaveOneHash(t *testing.T) {
@@ -324,7 +343,7 @@ func TestCallForAnotherCluster(t *testing.T) {
 		}
 		fresh := peers.NewPool(func() string { return "" }, (*credential.Token)(nil).Handshake)
 		defer fresh.Close()
-		if i, err := fresh.Info(testContext(t), peers.Leader(&n.store.Store), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
+		if i, err := fresh.Info(testContext(t), peers.Leader(&n.store.Store)); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
 			t.Errorf("a node without a cluster asks: %v, %v", i, err)
 		}
 	})

@@ -87,7 +87,7 @@ func TestStoppedNodeOpensNoConnection(t *testing.T) {
 		c := startFakeCluster(t)
 		stopped := c.nodes[0]
 		c.stop(0)
-		if _, err := stopped.peers.Info(t.Context(), peers.Peer{ID: c.cfg[1].ID, Address: c.cfg[1].Listen}, false); status.Code(err) != codes.Unavailable {
+		if _, err := stopped.peers.Info(t.Context(), peers.Peer{ID: c.cfg[1].ID, Address: c.cfg[1].Listen}); status.Code(err) != codes.Unavailable {
 			t.Errorf("the question of a stopped node: %v, want the code Unavailable", err)
 		}
 	})

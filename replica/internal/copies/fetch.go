@@ -109,7 +109,7 @@ func (k *Keeper) sources() []consensus.Server {
 
 // fetchFrom calls have for each of the chunks that a member has, and checks their hashes.
 func (k *Keeper) fetchFrom(ctx context.Context, s consensus.Server, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	if _, err := k.peers.Info(ctx, peers.Member(s), false); err != nil { // a frozen node would cost the whole time of a transfer
+	if _, err := k.peers.Info(ctx, peers.Member(s)); err != nil { // a frozen node would cost the whole time of a transfer
 		return err
 	}
 	conn, err := k.bulk.Conn(peers.Member(s))

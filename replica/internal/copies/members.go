@@ -125,7 +125,7 @@ func (k *Keeper) census(ctx context.Context, index uint64) *census {
 	for _, s := range members {
 		wg.Go(func() {
 			_, _, instance := consensus.SplitAddress(s.Address)
-			info, err := k.peers.Info(ctx, peers.Member(s), false)
+			info, err := k.peers.Info(ctx, peers.Member(s))
 			if err != nil || info.Instance != instance || info.Copies == nil {
 				return
 			}

@@ -11,7 +11,9 @@ import (
 
 	"farm/api"
 	"farm/internal/base/sys/clock"
+	"farm/internal/base/sys/failpoint"
 	"farm/replica/consensus"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -53,6 +55,7 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	v.LogHash = fmt.Sprintf("%x", chain[:8])
 	v.Marks = markViews(n.store.FSM.Marks())
 	if q.Hash {
+		failpoint.At("status.before-hash", n.store.ID)
 		index, sum, err := n.store.FSM.Hash(ctx)
 		if err != nil {
 			return nil, err
@@ -68,7 +71,7 @@ const OwnViewTimeout = 500 * time.Millisecond
 // Nodes returns the members' descriptions of themselves. If stale is true, they contain only the
 // addresses. If own is true, this node asks the members, but not for their hashes, and waits for less time.
 func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
-	ask := func(s consensus.Server) *api.NodeInfo { return n.askMember(ctx, s, true) }
+	ask := func(s consensus.Server) *api.NodeInfo { return n.describeWithHash(ctx, s) }
 	if own {
 		limited, cancel := context.WithTimeout(ctx, OwnViewTimeout)
 		defer cancel()
@@ -92,4 +95,16 @@ func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	}
 	wg.Wait()
 	return nodes
+}
+
+// describeWithHash is describeMember with the hash of the member's state, unless its disk is too slow for that.
+func (n *Members) describeWithHash(ctx context.Context, s consensus.Server) *api.NodeInfo {
+	plain := n.describeMember(ctx, s) // only this question tells whether the node runs
+	if plain == nil {
+		return nil
+	}
+	if hashed, err := n.peers.Ask(ctx, peers.Member(s), &api.InfoRequest{Hash: true}); err == nil {
+		return hashed
+	}
+	return plain
 }

@@ -63,7 +63,7 @@ func (n *Members) watchLeader(ctx context.Context) {
 		leader := peers.Leader(&n.store.Store)
 		var err error
 		if leader.ID != n.store.ID {
-			_, err = n.peers.Info(ctx, leader, false)
+			_, err = n.peers.Info(ctx, leader)
 		}
 		n.leaderLink.recordTry(leader.ID, err == nil)
 		if leader.ID != "" && n.leaderLink.isCutOff(leader.ID) { // keepContact explains an unknown leader

@@ -193,12 +193,7 @@ func (n *Members) runsElsewhere(ctx context.Context, s consensus.Server, joining
 
 // MemberInfo asks a member to describe itself. It returns nil if the member does not answer.
 func (n *Members) MemberInfo(ctx context.Context, s consensus.Server) *api.NodeInfo {
-	return n.askMember(ctx, s, false)
-}
-
-// askMember is MemberInfo that also asks for the hash of the state if hash is true.
-func (n *Members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
-	i, _ := n.peers.Info(ctx, peers.Member(s), hash)
+	i, _ := n.peers.Info(ctx, peers.Member(s))
 	return i
 }
 

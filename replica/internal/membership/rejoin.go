@@ -255,7 +255,7 @@ func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 				continue
 			}
 			named := peerOf(members[at])
-			leader, _ = n.peers.Info(ctx, named, false)
+			leader, _ = n.peers.Info(ctx, named)
 			members = n.askMembers(ctx, named)
 		}
 		if leader != nil && leader.Id == leader.Leader && len(members) > 0 {

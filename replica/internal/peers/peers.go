@@ -63,6 +63,9 @@ var errNoPeer = status.Error(codes.Unavailable, "there is no leader")
 // Timeout limits the wait for the answer of another node.
 const Timeout = time.Second
 
+// hashTimeout replaces Timeout in a question for the hash of the state, because the node must first write that state.
+const hashTimeout = 3 * Timeout
+
 // NewPool returns a pool without connections.
 func NewPool(cluster func() string, handshake credential.HandshakeFunc) *Pool {
 	return &Pool{cluster: cluster, handshake: handshake, conns: map[Peer]*credential.Channel{}}
@@ -134,9 +137,9 @@ func (p *Pool) Close() {
 	p.conns = nil
 }
 
-// Info asks a node to describe itself, with the hash of its state if hash is true.
-func (p *Pool) Info(ctx context.Context, to Peer, hash bool) (*api.NodeInfo, error) {
-	return p.Ask(ctx, to, &api.InfoRequest{Hash: hash})
+// Info asks a node to describe itself.
+func (p *Pool) Info(ctx context.Context, to Peer) (*api.NodeInfo, error) {
+	return p.Ask(ctx, to, &api.InfoRequest{})
 }
 
 // Ask sends a node a request for its description.
@@ -151,7 +154,11 @@ func (p *Pool) Ask(ctx context.Context, to Peer, q *api.InfoRequest) (*api.NodeI
 // ask sends a request for a description on the channel to an address.
 func ask(ctx context.Context, c *credential.Channel, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
 	hosts.Await(ctx, addr) // callers conclude from silence that a node is down
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	limit := Timeout
+	if q.Hash {
+		limit = hashTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	info, err := api.NewPeersClient(c).Info(ctx, q)
 	return info, c.Explain(err)

@@ -89,7 +89,7 @@ func (p *Pool) Locate(ctx context.Context, found Probe) Peer {
 	if advertised == probed {
 		return probed
 	}
-	if _, err := p.Info(ctx, advertised, false); err != nil {
+	if _, err := p.Info(ctx, advertised); err != nil {
 		return probed
 	}
 	return advertised
