@@ -267,7 +267,9 @@ func (t *TaskRecord) endsReuse(level uint64) bool {
 func (l *jobTable) applyFingerprint(t *TaskRecord, level uint64) {
 	f := t.Options.fingerprint()
 	if f != nil && f.Reuse {
-		l.open[t.Job].Reuse.Asked = true
+		j := l.open[t.Job]
+		j.Reuse.Asked = true
+		l.touch(j)
 	}
 	if f != nil && t.endsReuse(level) {
 		reusableTasks{l.rec}.put(f.key(), nil)

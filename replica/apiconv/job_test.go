@@ -25,8 +25,15 @@ func (r memoryRecords) Put(key string, value []byte) { r[key] = append([]byte{},
 func (r memoryRecords) Delete(key string)            { delete(r, key) }
 
 func (r memoryRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
-	for _, k := range slices.Sorted(maps.Keys(r)) {
-		if k >= from && strings.HasPrefix(k, prefix) && !fn(k, r[k]) {
+	var keys []string
+	for k := range r {
+		if k >= from && strings.HasPrefix(k, prefix) {
+			keys = append(keys, k)
+		}
+	}
+	slices.Sort(keys)
+	for _, k := range keys {
+		if !fn(k, r[k]) {
 			return
 		}
 	}
