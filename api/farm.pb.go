@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217, 0}
+	return file_farm_proto_rawDescGZIP(), []int{221, 0}
 }
 
 type Calls struct {
@@ -6744,10 +6744,11 @@ type JobSpec struct {
 	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
 	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
 	// The earlier jobs of a stage of a pipeline. They must have all their inputs. These fields need feature level 12.
-	From          []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                      // each input waits for its own position in these jobs, and gets its products
-	FromAll       []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"` // each input waits for the success of these jobs, and gets all their products
-	After         []string      `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                    // each input waits for the success of these jobs
-	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"`            // of call, if the client knows it; the farm only keeps it
+	From          []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
+	FromAll       []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
+	After         []string      `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
+	InputType     []byte        `protobuf:"bytes,2465,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"` // for a program with from or from_all: the parameters of call, as in Findings
+	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"`                  // of call, if the client knows it; the farm only keeps it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6946,6 +6947,13 @@ func (x *JobSpec) GetFromAll() []string {
 func (x *JobSpec) GetAfter() []string {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *JobSpec) GetInputType() []byte {
+	if x != nil {
+		return x.InputType
 	}
 	return nil
 }
@@ -14812,24 +14820,25 @@ func (x *Progress) GetMessage() string {
 // FromWorker is a message from a worker. The first message contains only hello. An empty message
 // is a heartbeat.
 type FromWorker struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Completes     []*Complete            `protobuf:"bytes,2,rep,name=completes,proto3" json:"completes,omitempty"`
-	Returns       []*AttemptRef          `protobuf:"bytes,3,rep,name=returns,proto3" json:"returns,omitempty"` // attempts that the worker has not started, or gives up because it stops
-	Began         []*AttemptRef          `protobuf:"bytes,4,rep,name=began,proto3" json:"began,omitempty"`     // attempts that the worker has started
-	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
-	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
-	Progress      []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                         // the worker is stopping and wants no new attempts
-	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`                        // see WorkerInfo; sent once on each stream
-	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`                             // new number of slots
-	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`                   // the leader's echoes do not arrive, so the worker may soon close the connection
-	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                  // only for attempts with Assign.may_checkpoint
-	Use           *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                  // sent with a heartbeat when it has changed
-	IdleDrafts    []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"` // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
-	Pieces        []*WavePiece           `protobuf:"bytes,1260,rep,name=pieces,proto3" json:"pieces,omitempty"`                           // of answers in sprints; only after a batch has arrived on this stream
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Hello           *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Completes       []*Complete            `protobuf:"bytes,2,rep,name=completes,proto3" json:"completes,omitempty"`
+	Returns         []*AttemptRef          `protobuf:"bytes,3,rep,name=returns,proto3" json:"returns,omitempty"` // attempts that the worker has not started, or gives up because it stops
+	Began           []*AttemptRef          `protobuf:"bytes,4,rep,name=began,proto3" json:"began,omitempty"`     // attempts that the worker has started
+	Forgot          []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
+	Outputs         []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
+	Progress        []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
+	Draining        bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                                        // the worker is stopping and wants no new attempts
+	Isolation       string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`                                       // see WorkerInfo; sent once on each stream
+	Resize          *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`                                            // new number of slots
+	Unanswered      bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`                                  // the leader's echoes do not arrive, so the worker may soon close the connection
+	Checkpoints     []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                                 // only for attempts with Assign.may_checkpoint
+	Use             *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                                 // sent with a heartbeat when it has changed
+	IdleDrafts      []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"`                // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
+	Pieces          []*WavePiece           `protobuf:"bytes,1260,rep,name=pieces,proto3" json:"pieces,omitempty"`                                          // of answers in sprints; only after a batch has arrived on this stream
+	ProductRequests []*ProductRequest      `protobuf:"bytes,1261,rep,name=product_requests,json=productRequests,proto3" json:"product_requests,omitempty"` // only for attempts with Assign.feeds
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FromWorker) Reset() {
@@ -14963,6 +14972,13 @@ func (x *FromWorker) GetIdleDrafts() []*DraftName {
 func (x *FromWorker) GetPieces() []*WavePiece {
 	if x != nil {
 		return x.Pieces
+	}
+	return nil
+}
+
+func (x *FromWorker) GetProductRequests() []*ProductRequest {
+	if x != nil {
+		return x.ProductRequests
 	}
 	return nil
 }
@@ -17047,6 +17063,7 @@ type Instruction struct {
 	//	*Instruction_EndRead
 	//	*Instruction_DroppedDraft
 	//	*Instruction_Piece
+	//	*Instruction_Products
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -17206,6 +17223,15 @@ func (x *Instruction) GetPiece() *WavePiece {
 	return nil
 }
 
+func (x *Instruction) GetProducts() *ProductReply {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Products); ok {
+			return x.Products
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -17264,6 +17290,10 @@ type Instruction_Piece struct {
 	Piece *WavePiece `protobuf:"bytes,1260,opt,name=piece,proto3,oneof"` // of a batch; only for the holders of a sprint
 }
 
+type Instruction_Products struct {
+	Products *ProductReply `protobuf:"bytes,1261,opt,name=products,proto3,oneof"`
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -17289,6 +17319,8 @@ func (*Instruction_EndRead) isInstruction_Do() {}
 func (*Instruction_DroppedDraft) isInstruction_Do() {}
 
 func (*Instruction_Piece) isInstruction_Do() {}
+
+func (*Instruction_Products) isInstruction_Do() {}
 
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -17425,7 +17457,8 @@ type Assign struct {
 	KnowsSteps         bool `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"`                            // the code can use farm.Round
 	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 below feature level 12, where such an attempt
 	// discards its files.
-	DefaultFileRoom uint64 `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
+	DefaultFileRoom uint64  `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
+	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"` // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -17859,6 +17892,345 @@ func (x *Assign) GetDefaultFileRoom() uint64 {
 	return 0
 }
 
+func (x *Assign) GetFeeds() []*Feed {
+	if x != nil {
+		return x.Feeds
+	}
+	return nil
+}
+
+// Feed describes the products that an attempt gets from one earlier job of its pipeline. A product is the result of
+// one input, with the files that it has created.
+type Feed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Created       int64                  `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"` // tells the job from another one with the same ID
+	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`         // each input of the attempt gets all products; otherwise it gets the one at its own position
+	Shared        bool                   `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`   // with all: other inputs of the stage may get them too, so the worker keeps them
+	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`     // position of the first product
+	Count         uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	Products      []*ProductRange        `protobuf:"bytes,7,rep,name=products,proto3" json:"products,omitempty"` // the first ones, as far as they are small; a ProductRequest gets the others
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Feed) Reset() {
+	*x = Feed{}
+	mi := &file_farm_proto_msgTypes[174]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Feed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Feed) ProtoMessage() {}
+
+func (x *Feed) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[174]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Feed.ProtoReflect.Descriptor instead.
+func (*Feed) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{174}
+}
+
+func (x *Feed) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *Feed) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Feed) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *Feed) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *Feed) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Feed) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Feed) GetProducts() []*ProductRange {
+	if x != nil {
+		return x.Products
+	}
+	return nil
+}
+
+// ProductRange has the products at consecutive positions. They come from one task, or are missing for one reason.
+type ProductRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         uint32                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Error         *TaskError             `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`                                // the inputs that need these products fail with it
+	Results       *Outcome               `protobuf:"bytes,3,opt,name=results,proto3" json:"results,omitempty"`                            // only the fields with results, and only for this range; nil with large_result
+	LargeResult   *Manifest              `protobuf:"bytes,4,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Complete
+	Index         uint32                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`                               // of the first product in large_result
+	Partial       bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"`                           // large_result has further products
+	IsOutput      bool                   `protobuf:"varint,7,opt,name=is_output,json=isOutput,proto3" json:"is_output,omitempty"`         // the result is the output of a command
+	Files         *Manifest              `protobuf:"bytes,8,opt,name=files,proto3" json:"files,omitempty"`                                // bundle of the created files; nil if there are none
+	Discarded     string                 `protobuf:"bytes,9,opt,name=discarded,proto3" json:"discarded,omitempty"`                        // name of a created file that the task has not kept
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRange) Reset() {
+	*x = ProductRange{}
+	mi := &file_farm_proto_msgTypes[175]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRange) ProtoMessage() {}
+
+func (x *ProductRange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[175]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRange.ProtoReflect.Descriptor instead.
+func (*ProductRange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{175}
+}
+
+func (x *ProductRange) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ProductRange) GetError() *TaskError {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *ProductRange) GetResults() *Outcome {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *ProductRange) GetLargeResult() *Manifest {
+	if x != nil {
+		return x.LargeResult
+	}
+	return nil
+}
+
+func (x *ProductRange) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ProductRange) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *ProductRange) GetIsOutput() bool {
+	if x != nil {
+		return x.IsOutput
+	}
+	return false
+}
+
+func (x *ProductRange) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ProductRange) GetDiscarded() string {
+	if x != nil {
+		return x.Discarded
+	}
+	return ""
+}
+
+// ProductRequest asks for the next page of a feed. The worker repeats it on each new stream until it has the reply.
+type ProductRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // increases with each request of an incarnation of the worker
+	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Feed          uint32                 `protobuf:"varint,4,opt,name=feed,proto3" json:"feed,omitempty"`   // index in Assign.feeds
+	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"` // position of the first product
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRequest) Reset() {
+	*x = ProductRequest{}
+	mi := &file_farm_proto_msgTypes[176]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRequest) ProtoMessage() {}
+
+func (x *ProductRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[176]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRequest.ProtoReflect.Descriptor instead.
+func (*ProductRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{176}
+}
+
+func (x *ProductRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ProductRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ProductRequest) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *ProductRequest) GetFeed() uint32 {
+	if x != nil {
+		return x.Feed
+	}
+	return 0
+}
+
+func (x *ProductRequest) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+type ProductReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Products      []*ProductRange        `protobuf:"bytes,2,rep,name=products,proto3" json:"products,omitempty"` // none if the worker does not hold the attempt
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductReply) Reset() {
+	*x = ProductReply{}
+	mi := &file_farm_proto_msgTypes[177]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductReply) ProtoMessage() {}
+
+func (x *ProductReply) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[177]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductReply.ProtoReflect.Descriptor instead.
+func (*ProductReply) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{177}
+}
+
+func (x *ProductReply) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ProductReply) GetProducts() []*ProductRange {
+	if x != nil {
+		return x.Products
+	}
+	return nil
+}
+
 // StepPlace is the place of a task in a step.
 type StepPlace struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -17886,7 +18258,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17898,7 +18270,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17911,7 +18283,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -18020,7 +18392,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18032,7 +18404,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18045,7 +18417,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Dependency) GetTask() string {
@@ -18102,7 +18474,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18114,7 +18486,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18127,7 +18499,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -18162,7 +18534,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18174,7 +18546,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18187,7 +18559,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *TimerChange) GetName() string {
@@ -18216,7 +18588,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18228,7 +18600,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18241,7 +18613,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -18272,7 +18644,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18284,7 +18656,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18297,7 +18669,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -18337,7 +18709,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18349,7 +18721,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18362,7 +18734,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18411,7 +18783,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18423,7 +18795,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18436,7 +18808,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18465,7 +18837,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18477,7 +18849,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18490,7 +18862,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18526,7 +18898,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18538,7 +18910,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18551,7 +18923,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18588,7 +18960,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18600,7 +18972,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18613,7 +18985,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18661,7 +19033,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18673,7 +19045,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18686,7 +19058,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Commit) GetId() string {
@@ -18735,7 +19107,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18747,7 +19119,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18760,7 +19132,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -18812,7 +19184,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18824,7 +19196,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18837,7 +19209,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18886,7 +19258,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18898,7 +19270,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18911,7 +19283,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18939,7 +19311,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18951,7 +19323,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18964,7 +19336,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18997,7 +19369,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19009,7 +19381,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19022,7 +19394,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -19081,7 +19453,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19093,7 +19465,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19106,7 +19478,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -19160,7 +19532,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19172,7 +19544,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19185,7 +19557,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 type StoreLoopsRequest struct {
@@ -19196,7 +19568,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19208,7 +19580,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19221,7 +19593,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 type StoreLoopsReply struct {
@@ -19234,7 +19606,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19246,7 +19618,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19259,7 +19631,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -19285,7 +19657,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19297,7 +19669,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19310,7 +19682,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -19331,7 +19703,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19343,7 +19715,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19356,7 +19728,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19388,7 +19760,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19400,7 +19772,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19413,7 +19785,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 type TrustReply struct {
@@ -19425,7 +19797,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19437,7 +19809,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19450,7 +19822,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19474,7 +19846,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19486,7 +19858,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19499,7 +19871,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Security) GetMode() string {
@@ -19552,7 +19924,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19564,7 +19936,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19577,7 +19949,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Token) GetId() string {
@@ -19683,7 +20055,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19695,7 +20067,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19708,7 +20080,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -19742,7 +20114,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19754,7 +20126,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19767,7 +20139,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -19786,7 +20158,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19798,7 +20170,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19811,7 +20183,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -19830,7 +20202,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19842,7 +20214,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19855,7 +20227,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19876,7 +20248,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19888,7 +20260,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19901,7 +20273,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19928,7 +20300,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19940,7 +20312,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19953,7 +20325,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19973,7 +20345,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19985,7 +20357,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19998,7 +20370,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -20017,7 +20389,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20029,7 +20401,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20042,7 +20414,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -20066,7 +20438,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20078,7 +20450,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20091,7 +20463,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -20146,7 +20518,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20158,7 +20530,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20171,7 +20543,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -20190,7 +20562,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20202,7 +20574,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20215,7 +20587,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -20228,7 +20600,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20240,7 +20612,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20253,7 +20625,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -20275,7 +20647,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20287,7 +20659,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20300,7 +20672,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Enroll) GetNode() string {
@@ -20333,7 +20705,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20345,7 +20717,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20358,7 +20730,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20371,7 +20743,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20383,7 +20755,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20396,7 +20768,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20424,7 +20796,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20436,7 +20808,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20449,7 +20821,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20524,7 +20896,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20536,7 +20908,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20549,7 +20921,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20598,7 +20970,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20610,7 +20982,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20623,7 +20995,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *GetStep) GetId() string {
@@ -20664,7 +21036,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20676,7 +21048,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20689,7 +21061,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -20770,7 +21142,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20782,7 +21154,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20795,7 +21167,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20908,7 +21280,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20920,7 +21292,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20933,7 +21305,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20977,7 +21349,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20989,7 +21361,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21002,7 +21374,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -21043,7 +21415,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21055,7 +21427,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21068,7 +21440,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -21139,7 +21511,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21151,7 +21523,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21164,7 +21536,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{224}
+	return file_farm_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *Step) GetId() string {
@@ -21508,7 +21880,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21520,7 +21892,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21533,7 +21905,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{225}
+	return file_farm_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -22090,7 +22462,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xf2\a\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\x92\b\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -22118,7 +22490,9 @@ const file_farm_proto_rawDesc = "" +
 	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12\x13\n" +
 	"\x04from\x18\x9e\x13 \x03(\tR\x04from\x12\x1a\n" +
 	"\bfrom_all\x18\x9f\x13 \x03(\tR\afromAll\x12\x15\n" +
-	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x124\n" +
+	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x12\x1e\n" +
+	"\n" +
+	"input_type\x18\xa1\x13 \x01(\fR\tinputType\x124\n" +
 	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignature\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
@@ -22907,7 +23281,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\xf5\x04\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xba\x05\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -22927,7 +23301,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\x124\n" +
 	"\vidle_drafts\x18\xd8\t \x03(\v2\x12.farm.v1.DraftNameR\n" +
 	"idleDrafts\x12+\n" +
-	"\x06pieces\x18\xec\t \x03(\v2\x12.farm.v1.WavePieceR\x06pieces\"3\n" +
+	"\x06pieces\x18\xec\t \x03(\v2\x12.farm.v1.WavePieceR\x06pieces\x12C\n" +
+	"\x10product_requests\x18\xed\t \x03(\v2\x17.farm.v1.ProductRequestR\x0fproductRequests\"3\n" +
 	"\tWavePiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04rest\x18\x02 \x01(\x04R\x04rest\"C\n" +
@@ -23103,7 +23478,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
 	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xce\x04\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\x84\x05\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -23119,13 +23494,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04pace\x12\x1c\n" +
 	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendRead\x12:\n" +
 	"\rdropped_draft\x18\xd8\t \x01(\v2\x12.farm.v1.DraftNameH\x00R\fdroppedDraft\x12+\n" +
-	"\x05piece\x18\xec\t \x01(\v2\x12.farm.v1.WavePieceH\x00R\x05pieceB\x04\n" +
+	"\x05piece\x18\xec\t \x01(\v2\x12.farm.v1.WavePieceH\x00R\x05piece\x124\n" +
+	"\bproducts\x18\xed\t \x01(\v2\x15.farm.v1.ProductReplyH\x00R\bproductsB\x04\n" +
 	"\x02do\"p\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x9d\x0e\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xc3\x0e\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -23195,7 +23571,35 @@ const file_farm_proto_rawDesc = "" +
 	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
 	"knowsSteps\x12+\n" +
-	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\"\x9b\x03\n" +
+	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\x12$\n" +
+	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\"\xbb\x01\n" +
+	"\x04Feed\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
+	"\acreated\x18\x02 \x01(\x03R\acreated\x12\x10\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\x12\x16\n" +
+	"\x06shared\x18\x04 \x01(\bR\x06shared\x12\x14\n" +
+	"\x05first\x18\x05 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\x04R\x05count\x121\n" +
+	"\bproducts\x18\a \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\xc4\x02\n" +
+	"\fProductRange\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\rR\x05count\x12(\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12*\n" +
+	"\aresults\x18\x03 \x01(\v2\x10.farm.v1.OutcomeR\aresults\x124\n" +
+	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x14\n" +
+	"\x05index\x18\x05 \x01(\rR\x05index\x12\x18\n" +
+	"\apartial\x18\x06 \x01(\bR\apartial\x12\x1b\n" +
+	"\tis_output\x18\a \x01(\bR\bisOutput\x12'\n" +
+	"\x05files\x18\b \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1c\n" +
+	"\tdiscarded\x18\t \x01(\tR\tdiscarded\"\x80\x01\n" +
+	"\x0eProductRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x12\n" +
+	"\x04feed\x18\x04 \x01(\rR\x04feed\x12\x14\n" +
+	"\x05first\x18\x05 \x01(\x04R\x05first\"Y\n" +
+	"\fProductReply\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
+	"\bproducts\x18\x02 \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\x9b\x03\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -23615,7 +24019,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 237)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23797,69 +24201,73 @@ var file_farm_proto_goTypes = []any{
 	(*Instruction)(nil),       // 177: farm.v1.Instruction
 	(*Welcome)(nil),           // 178: farm.v1.Welcome
 	(*Assign)(nil),            // 179: farm.v1.Assign
-	(*StepPlace)(nil),         // 180: farm.v1.StepPlace
-	(*Dependency)(nil),        // 181: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 182: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 183: farm.v1.TimerChange
-	(*Misfit)(nil),            // 184: farm.v1.Misfit
-	(*Load)(nil),              // 185: farm.v1.Load
-	(*Shared)(nil),            // 186: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 187: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 188: farm.v1.Stamp
-	(*Access)(nil),            // 189: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 190: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 191: farm.v1.Commit
-	(*ReadVariables)(nil),     // 192: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 193: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 194: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 195: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 196: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 197: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 198: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 199: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 200: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 201: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 202: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 203: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 204: farm.v1.TrustReply
-	(*Security)(nil),          // 205: farm.v1.Security
-	(*Token)(nil),             // 206: farm.v1.Token
-	(*CreateToken)(nil),       // 207: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 208: farm.v1.ListTokens
-	(*TokenList)(nil),         // 209: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 210: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 211: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 212: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 213: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 214: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 215: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 216: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 217: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 218: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 219: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 220: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 221: farm.v1.BackupData
-	(*OpenStep)(nil),          // 222: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 223: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 224: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 225: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 226: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 227: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 228: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 229: farm.v1.ListLoops
-	(*Step)(nil),              // 230: farm.v1.Step
-	(*LoopList)(nil),          // 231: farm.v1.LoopList
-	nil,                       // 232: farm.v1.Work.ArgsEntry
-	nil,                       // 233: farm.v1.Work.FilesEntry
-	nil,                       // 234: farm.v1.Submit.ResourcesEntry
-	nil,                       // 235: farm.v1.JobSpec.FilesEntry
-	nil,                       // 236: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 237: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 238: farm.v1.Overview.TasksEntry
-	nil,                       // 239: farm.v1.TaskWork.FilesEntry
-	nil,                       // 240: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 241: farm.v1.Resources.CountedEntry
-	nil,                       // 242: farm.v1.Step.ObstaclesEntry
+	(*Feed)(nil),              // 180: farm.v1.Feed
+	(*ProductRange)(nil),      // 181: farm.v1.ProductRange
+	(*ProductRequest)(nil),    // 182: farm.v1.ProductRequest
+	(*ProductReply)(nil),      // 183: farm.v1.ProductReply
+	(*StepPlace)(nil),         // 184: farm.v1.StepPlace
+	(*Dependency)(nil),        // 185: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 186: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 187: farm.v1.TimerChange
+	(*Misfit)(nil),            // 188: farm.v1.Misfit
+	(*Load)(nil),              // 189: farm.v1.Load
+	(*Shared)(nil),            // 190: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 191: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 192: farm.v1.Stamp
+	(*Access)(nil),            // 193: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 194: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 195: farm.v1.Commit
+	(*ReadVariables)(nil),     // 196: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 197: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 198: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 199: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 200: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 201: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 202: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 203: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 204: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 205: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 206: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 207: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 208: farm.v1.TrustReply
+	(*Security)(nil),          // 209: farm.v1.Security
+	(*Token)(nil),             // 210: farm.v1.Token
+	(*CreateToken)(nil),       // 211: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 212: farm.v1.ListTokens
+	(*TokenList)(nil),         // 213: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 214: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 215: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 216: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 217: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 218: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 219: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 220: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 221: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 222: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 223: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 224: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 225: farm.v1.BackupData
+	(*OpenStep)(nil),          // 226: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 227: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 228: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 229: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 230: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 231: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 232: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 233: farm.v1.ListLoops
+	(*Step)(nil),              // 234: farm.v1.Step
+	(*LoopList)(nil),          // 235: farm.v1.LoopList
+	nil,                       // 236: farm.v1.Work.ArgsEntry
+	nil,                       // 237: farm.v1.Work.FilesEntry
+	nil,                       // 238: farm.v1.Submit.ResourcesEntry
+	nil,                       // 239: farm.v1.JobSpec.FilesEntry
+	nil,                       // 240: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 241: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 242: farm.v1.Overview.TasksEntry
+	nil,                       // 243: farm.v1.TaskWork.FilesEntry
+	nil,                       // 244: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 245: farm.v1.Resources.CountedEntry
+	nil,                       // 246: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -23880,10 +24288,10 @@ var file_farm_proto_depIdxs = []int32{
 	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	110, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	116, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	222, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	223, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	224, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	229, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	226, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	227, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	228, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	233, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	51,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -23894,8 +24302,8 @@ var file_farm_proto_depIdxs = []int32{
 	56,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	57,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	58,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	192, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	191, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	196, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	195, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	60,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	63,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	68,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -23925,16 +24333,16 @@ var file_farm_proto_depIdxs = []int32{
 	78,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	79,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	207, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	208, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	210, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	212, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	211, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	213, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	216, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	217, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	218, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	219, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	211, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	212, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	214, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	216, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	215, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	217, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	220, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	221, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	222, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	223, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	132, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	133, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
@@ -23947,10 +24355,10 @@ var file_farm_proto_depIdxs = []int32{
 	92,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	94,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	117, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	230, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	231, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	234, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	235, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	111, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	193, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	197, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	112, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	113, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	114, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -23967,22 +24375,22 @@ var file_farm_proto_depIdxs = []int32{
 	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	143, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	205, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	209, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	214, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	209, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	213, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	218, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
 	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
-	232, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	236, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	233, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	237, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	89,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
 	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
 	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	234, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	238, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
 	168, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
 	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -24009,9 +24417,9 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 144: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
 	62,  // 145: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	64,  // 146: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	235, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	239, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	168, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	236, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	240, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	66,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	2,   // 151: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
 	65,  // 152: farm.v1.JobSpec.signature:type_name -> farm.v1.JobSignature
@@ -24027,7 +24435,7 @@ var file_farm_proto_depIdxs = []int32{
 	81,  // 162: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	15,  // 163: farm.v1.Task.options:type_name -> farm.v1.Submit
 	167, // 164: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	237, // 165: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	241, // 165: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	13,  // 166: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	14,  // 167: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	84,  // 168: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
@@ -24050,7 +24458,7 @@ var file_farm_proto_depIdxs = []int32{
 	80,  // 185: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	80,  // 186: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	95,  // 187: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	238, // 188: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	242, // 188: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	98,  // 189: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	99,  // 190: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	99,  // 191: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -24063,7 +24471,7 @@ var file_farm_proto_depIdxs = []int32{
 	103, // 198: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	159, // 199: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	12,  // 200: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	239, // 201: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	243, // 201: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	168, // 202: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	108, // 203: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	109, // 204: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
@@ -24074,7 +24482,7 @@ var file_farm_proto_depIdxs = []int32{
 	166, // 209: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	115, // 210: farm.v1.History.versions:type_name -> farm.v1.Version
 	80,  // 211: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	240, // 212: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	244, // 212: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
 	80,  // 213: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
 	64,  // 214: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	74,  // 215: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
@@ -24087,12 +24495,12 @@ var file_farm_proto_depIdxs = []int32{
 	134, // 222: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	143, // 223: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	41,  // 224: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	205, // 225: farm.v1.Status.security:type_name -> farm.v1.Security
+	209, // 225: farm.v1.Status.security:type_name -> farm.v1.Security
 	130, // 226: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	127, // 227: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	128, // 228: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	142, // 229: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	195, // 230: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	199, // 230: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	131, // 231: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	135, // 232: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
 	158, // 233: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
@@ -24112,137 +24520,146 @@ var file_farm_proto_depIdxs = []int32{
 	154, // 247: farm.v1.FromWorker.use:type_name -> farm.v1.Use
 	151, // 248: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
 	150, // 249: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	167, // 250: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 251: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	167, // 252: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	155, // 253: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	163, // 254: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	163, // 255: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	158, // 256: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	241, // 257: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 258: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	166, // 259: farm.v1.Complete.put:type_name -> farm.v1.Item
-	83,  // 260: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 261: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	183, // 262: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	184, // 263: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	189, // 264: farm.v1.Complete.access:type_name -> farm.v1.Access
-	165, // 265: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	167, // 266: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	159, // 267: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	167, // 268: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	167, // 269: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	169, // 270: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	167, // 271: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	167, // 272: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	167, // 273: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	167, // 274: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	167, // 275: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 276: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 277: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 278: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	177, // 279: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	178, // 280: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	179, // 281: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	163, // 282: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	163, // 283: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	163, // 284: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	163, // 285: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	153, // 286: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	178, // 287: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	151, // 288: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	150, // 289: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	64,  // 290: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	185, // 291: farm.v1.Assign.load:type_name -> farm.v1.Load
-	186, // 292: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	167, // 293: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	181, // 294: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	182, // 295: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	158, // 296: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	168, // 297: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	180, // 298: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	167, // 299: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	166, // 300: farm.v1.Load.items:type_name -> farm.v1.Item
-	187, // 301: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	163, // 302: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	188, // 303: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	166, // 304: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	188, // 305: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	190, // 306: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 307: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	166, // 308: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	189, // 309: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 310: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	188, // 311: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	188, // 312: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	194, // 313: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	111, // 314: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 315: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	195, // 316: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	195, // 317: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 318: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 319: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	206, // 320: farm.v1.Security.token:type_name -> farm.v1.Token
-	206, // 321: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	206, // 322: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	215, // 323: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 324: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 325: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	225, // 326: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	227, // 327: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	228, // 328: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	167, // 329: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	227, // 330: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	226, // 331: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	242, // 332: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	80,  // 333: farm.v1.Step.failed:type_name -> farm.v1.Task
-	230, // 334: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	230, // 335: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 336: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 337: farm.v1.Farm.One:input_type -> farm.v1.Call
-	145, // 338: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	220, // 339: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	149, // 340: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	160, // 341: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	162, // 342: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	170, // 343: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	172, // 344: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	174, // 345: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	136, // 346: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	174, // 347: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	138, // 348: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	140, // 349: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	196, // 350: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	197, // 351: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	201, // 352: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	198, // 353: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	199, // 354: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	203, // 355: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 356: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 357: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	146, // 358: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	221, // 359: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	176, // 360: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	161, // 361: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	162, // 362: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	171, // 363: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	173, // 364: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	175, // 365: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	137, // 366: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	175, // 367: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	139, // 368: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	141, // 369: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	134, // 370: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	202, // 371: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	202, // 372: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	202, // 373: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	200, // 374: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	204, // 375: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	356, // [356:376] is the sub-list for method output_type
-	336, // [336:356] is the sub-list for method input_type
-	336, // [336:336] is the sub-list for extension type_name
-	336, // [336:336] is the sub-list for extension extendee
-	0,   // [0:336] is the sub-list for field type_name
+	182, // 250: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
+	167, // 251: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 252: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	167, // 253: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	155, // 254: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	163, // 255: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	163, // 256: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	158, // 257: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	245, // 258: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 259: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	166, // 260: farm.v1.Complete.put:type_name -> farm.v1.Item
+	83,  // 261: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 262: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	187, // 263: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	188, // 264: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	193, // 265: farm.v1.Complete.access:type_name -> farm.v1.Access
+	165, // 266: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	167, // 267: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	159, // 268: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	167, // 269: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	167, // 270: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	169, // 271: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	167, // 272: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	167, // 273: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	167, // 274: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	167, // 275: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	167, // 276: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 277: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 278: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 279: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	177, // 280: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	178, // 281: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	179, // 282: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	163, // 283: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	163, // 284: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	163, // 285: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	163, // 286: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	153, // 287: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	178, // 288: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	151, // 289: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	150, // 290: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	183, // 291: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
+	64,  // 292: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	189, // 293: farm.v1.Assign.load:type_name -> farm.v1.Load
+	190, // 294: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	167, // 295: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	185, // 296: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	186, // 297: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	158, // 298: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	168, // 299: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	184, // 300: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	180, // 301: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
+	181, // 302: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	82,  // 303: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	83,  // 304: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	167, // 305: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	167, // 306: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	181, // 307: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	167, // 308: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	166, // 309: farm.v1.Load.items:type_name -> farm.v1.Item
+	191, // 310: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	163, // 311: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	192, // 312: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	166, // 313: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	192, // 314: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	194, // 315: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 316: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	166, // 317: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	193, // 318: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 319: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	192, // 320: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	192, // 321: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	198, // 322: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	111, // 323: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 324: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	199, // 325: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	199, // 326: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 327: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 328: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	210, // 329: farm.v1.Security.token:type_name -> farm.v1.Token
+	210, // 330: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	210, // 331: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	219, // 332: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 333: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 334: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	229, // 335: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	231, // 336: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	232, // 337: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	167, // 338: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	231, // 339: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	230, // 340: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	246, // 341: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	80,  // 342: farm.v1.Step.failed:type_name -> farm.v1.Task
+	234, // 343: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	234, // 344: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 345: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 346: farm.v1.Farm.One:input_type -> farm.v1.Call
+	145, // 347: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	224, // 348: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	149, // 349: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	160, // 350: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	162, // 351: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	170, // 352: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	172, // 353: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	174, // 354: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	136, // 355: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	174, // 356: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	138, // 357: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	140, // 358: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	200, // 359: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	201, // 360: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	205, // 361: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	202, // 362: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	203, // 363: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	207, // 364: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 365: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 366: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	146, // 367: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	225, // 368: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	176, // 369: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	161, // 370: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	162, // 371: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	171, // 372: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	173, // 373: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	175, // 374: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	137, // 375: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	175, // 376: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	139, // 377: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	141, // 378: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	134, // 379: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	206, // 380: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	206, // 381: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	206, // 382: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	204, // 383: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	208, // 384: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	365, // [365:385] is the sub-list for method output_type
+	345, // [345:365] is the sub-list for method input_type
+	345, // [345:345] is the sub-list for extension type_name
+	345, // [345:345] is the sub-list for extension extendee
+	0,   // [0:345] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -24384,15 +24801,16 @@ func file_farm_proto_init() {
 		(*Instruction_EndRead)(nil),
 		(*Instruction_DroppedDraft)(nil),
 		(*Instruction_Piece)(nil),
+		(*Instruction_Products)(nil),
 	}
-	file_farm_proto_msgTypes[190].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[194].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   237,
+			NumMessages:   241,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
