@@ -54,17 +54,6 @@ func SignatureIn(ctx context.Context) Signature {
 	return SignatureOf(sig)
 }
 
-// ParameterTypes returns the type of each parameter, for a result of Parameters.
-func (t *Type) ParameterTypes() (list []*Type) {
-	if !t.Tuple && t.Name != "" { // without parameters, the type has no name
-		return []*Type{t}
-	}
-	for _, f := range t.Fields {
-		list = append(list, f.Type)
-	}
-	return list
-}
-
 // ListOf returns the type of a list. A nil type of the elements stands for any.
 func ListOf(element *Type) *Type {
 	if element == nil {
@@ -93,10 +82,10 @@ func (c comparison) fit(from, to *Type) error {
 	isList := from.Kind == List || (from.Kind == Bytes && from.array) // a slice of bytes is a text
 	switch {
 	case from.Kind == Time:
-		if !to.Tuple && slices.Contains([]Kind{Time, String, Any, Other}, to.Kind) {
+		if slices.Contains([]Kind{Time, String, Any, Other}, to.Kind) {
 			return nil
 		}
-	case from.Tuple || to.Tuple:
+	case from.Tuple:
 		return c.tuple(from, to)
 	case isList && (to.Kind == List || to.Kind == Bytes):
 		if !from.array || !to.resizes(from.length) {
@@ -125,28 +114,15 @@ func misfit(from, to *Type) error { return fmt.Errorf("%s does not fit %s", from
 
 func (t *Type) isNumber() bool { return t.Kind == Integer || t.Kind == Float }
 
-// tuple compares several results, or several parameters, with a list or with each other.
+// tuple compares several results, which JSON has as a list, with a type.
 func (c comparison) tuple(from, to *Type) error {
-	count := max(len(from.Fields), len(to.Fields))
-	given, wanted := from.elements(count), to.elements(count)
-	if count == 0 || len(given) != count || len(wanted) != count {
+	if len(from.Fields) == 0 || to.Kind != List || to.resizes(len(from.Fields)) {
 		return misfit(from, to)
 	}
-	for i := range count {
-		if err := c.fit(given[i], wanted[i]); err != nil {
+	for _, f := range from.Fields {
+		if err := c.fit(f.Type, to.Elem); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// elements returns the types in a Tuple, or those in a list with a number of elements. Other types have none.
-func (t *Type) elements(count int) []*Type {
-	switch {
-	case t.Tuple:
-		return t.ParameterTypes()
-	case t.Kind == List:
-		return slices.Repeat([]*Type{t.Elem}, count)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
@@ -54,6 +53,7 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 	}
 	own := *m.Map
 	m.Map = &own
+	m.GetsFiles = m.Kind.Has(kinds.Bundles) && slices.ContainsFunc(e.from, mayCreateFiles)
 	switch {
 	case len(e.from) > 0:
 		m.Inputs = m.inputsOf(ctx, e.from[0], nil)
@@ -61,6 +61,11 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 		m.Inputs = oneRun
 	}
 	return nil
+}
+
+// mayCreateFiles reports whether the inputs of a job are likely to have files. Those of a program with batches are not.
+func mayCreateFiles(job record.Job) bool {
+	return job.Spec.GetKeepFiles() || (job.Spec.KeepsFiles() && len(job.Spec.Argv) > 0)
 }
 
 // readJobs returns earlier jobs. Each must have all its inputs.
@@ -160,30 +165,25 @@ func (m *Plan) products() (list []product) {
 // each value too, which covers the types that are not known here.
 func (m *Plan) checkTypes() error {
 	products, inputs := m.products(), m.signature.Inputs
-	if len(products) == 0 || inputs == nil {
-		return nil
-	}
-	parameters := inputs.ParameterTypes()
 	switch {
-	case len(parameters) == 0: // it can read files
+	case len(products) == 0:
 		return nil
-	case len(m.earlier.from) == 1 && len(products) == 1 && len(parameters) > 1: // one result can have all arguments
-		parameters = []*records.Type{inputs}
-	case len(products) > 1 && len(parameters) == 1 && inputs.Kind == records.List: // one list can take them all
-		parameters = slices.Repeat([]*records.Type{inputs.Elem}, len(products))
-	case len(parameters) == 1 && inputs.Kind == records.Any:
+	case m.Program != nil && (inputs == nil || inputs.Encode() == nil):
+		return fmt.Errorf("farm does not know the parameters of %s, which it needs for a stage: get the Program from Client.Build", m.Spec.Call)
+	case inputs == nil || inputs.TakesNothing():
 		return nil
 	}
-	if len(parameters) != len(products) {
-		return fmt.Errorf("%s has %d %s, but gets %d %s: the result of each job that it follows item by item, and then a slice for each "+
-			"job whose results it takes together", m.Spec.Call, len(parameters), present.Noun(len(parameters), "parameter"), len(products), present.Noun(len(products), "argument"))
+	parameters, err := inputs.Arguments(len(products))
+	if err != nil {
+		return fmt.Errorf("%s cannot be this stage: %w. Give it a parameter for each job that it follows item by item, and then a slice for each "+
+			"job whose results it takes together", m.Spec.Call, err)
 	}
 	for i, p := range products {
 		if p.typ == nil {
 			continue
 		}
 		if err := records.CheckFit(p.typ, parameters[i]); err != nil {
-			return fmt.Errorf("the results of job %s do not fit %s: %w. Let %[2]s take %[4]s", p.job, m.Spec.Call, err, p.typ.Name)
+			return fmt.Errorf("the results of job %s do not fit %s: %w. Let %[2]s take what that job returns: %[4]s", p.job, m.Spec.Call, err, p.typ.Name)
 		}
 	}
 	return nil

@@ -56,6 +56,7 @@ type Map struct {
 	// of the fold. The job itself waits for that task. isNew reports that the job of a fold does not exist.
 	BeginFold func(ctx context.Context, source string) (isNew bool, err error)
 
+	GetsFiles  bool   // each input gets the files of an earlier job; stage check sets it in a copy
 	Detached   bool   // the client reads no results
 	KeepInputs bool   // each result comes with its input
 	OutDir     string // folder that gets the created files, or empty
@@ -77,5 +78,5 @@ func (m *Map) HasFold() bool { return m.Spec.FoldCall != "" }
 
 // SingleInputs reports whether each input has a task of its own.
 func (m *Map) SingleInputs() bool {
-	return !m.Kind.Has(kinds.Batch) || m.Spec.KeepFiles || m.InputFiles != nil || m.Reuse
+	return !m.Kind.Has(kinds.Batch) || m.Spec.KeepFiles || m.InputFiles != nil || m.Reuse || (m.GetsFiles && m.Chunk == 0)
 }
