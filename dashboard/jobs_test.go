@@ -49,6 +49,38 @@ func TestPagesShowCommands(t *testing.T) {
 	}
 }
 
+func TestPagesShowAPipeline(t *testing.T) {
+	tier.Nightly(t)
+	b, f := newTab(t)
+	const source = "func Share(n int) int { return 6 / n }; func Twice(n int) int { return 2 * n }; func Count(all []int) int { return len(all) }"
+	must(f.SetQueue(t.Context(), "shares", tasks.QueueChange{Paused: new(true)}))(t)
+	must(f.Map(tasks.Map{ID: "share", Source: source, Call: "Share", Queue: "shares"}, tasks.Values([]int{1, 0, 2})).Submit(t.Context()))(t)
+	must(f.Map(tasks.Map{ID: "twice", Source: source, Call: "Twice", From: []string{"share"}}, nil).Submit(t.Context()))(t)
+	must(f.Map(tasks.Map{ID: "count", Source: source, Call: "Count", FromAll: []string{"twice"}}, nil).Submit(t.Context()))(t)
+	for name, path := range map[string]string{"pipeline-overview": "", "pipeline-jobs": "jobs", "pipeline-waiting": "job?id=twice"} {
+		b.open(path)
+		b.see("tr[data-key=twice]", "waits for job share")
+		b.until("$$('tr').map((e) => e.dataset.key).join().includes('share,twice,count')")
+		b.until("!$('tr[data-key=twice] .stuck')")
+		b.audit(name)
+	}
+	failedBefore := must(f.Overview(t.Context()))(t).Tasks.Failed
+	must(f.SetQueue(t.Context(), "shares", tasks.QueueChange{Paused: new(false)}))(t)
+	must(f.JobHandle("count").Wait(t.Context()))(t)
+	if o := must(f.Overview(t.Context()))(t); o.Tasks.Failed != failedBefore+1 || o.Skipped != 2 {
+		t.Errorf("one bad input counts as %d failed and %d skipped tasks", o.Tasks.Failed-failedBefore, o.Skipped)
+	}
+	b.open("job?id=twice")
+	b.see("#stages tr[data-key=share] .state", "failed")
+	b.see("#stages tr[data-key=twice]", "2 of 3 inputs, 1 skipped")
+	b.see("#skipped", "has failed in job share")
+	b.until("!$('#failures')")
+	b.audit("pipeline-failed")
+	for _, id := range []string{"count", "twice", "share"} {
+		check(t, f.RemoveJob(t.Context(), id))
+	}
+}
+
 func TestPagesSayWhyAJobWaits(t *testing.T) {
 	tier.Nightly(t)
 	f := sharedFarm(t)

@@ -66,7 +66,7 @@ func (m mutation) hasCatcher() bool {
 }
 
 func (s simulation) isGenerated() bool {
-	return slices.Contains([]string{tasks, objects, steps}, s.histories)
+	return slices.Contains([]string{tasks, objects, steps, pipelines}, s.histories)
 }
 
 // transcript returns the path of the transcript in the checkout.

@@ -74,7 +74,7 @@ func (s simulation) catch(t *testing.T, flags []string) {
 	args := []string{s.transcript()}
 	if s.isGenerated() {
 		args = []string{"-seed=1", fmt.Sprint("-histories=", maxHistories), "-seconds=3600", "-shrink=0",
-			fmt.Sprint("-objects=", s.histories == objects), fmt.Sprint("-steps=", s.histories == steps)}
+			fmt.Sprint("-objects=", s.histories == objects), fmt.Sprint("-steps=", s.histories == steps), fmt.Sprint("-pipelines=", s.histories == pipelines)}
 	}
 	out, failed := run(t, build(t, "chaos/sim/simulate", flags), args...)
 	violation := regexp.MustCompile(`(?m)^(?:#|[0-9]\S*s) +((?:` + s.checks + `): .*)`).FindStringSubmatch(out)
@@ -90,7 +90,7 @@ func (s simulation) catch(t *testing.T, flags []string) {
 // checkWithoutFault repeats the failed history with the real code. A history that fails there too says
 // nothing about the mutation.
 func (s simulation) checkWithoutFault(t *testing.T, report string) {
-	search := sim.Search{Limit: 1, For: time.Hour, Objects: s.histories == objects, Steps: s.histories == steps}
+	search := sim.Search{Limit: 1, For: time.Hour, Objects: s.histories == objects, Steps: s.histories == steps, Pipelines: s.histories == pipelines}
 	_, verdict, _ := strings.Cut(report, "the history of seed ")
 	if _, err := fmt.Sscan(verdict, &search.Seed); err != nil {
 		t.Fatalf("the report names no seed: %v\n%s", err, report)

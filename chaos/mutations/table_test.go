@@ -27,9 +27,10 @@ type simulation struct {
 
 // The kinds of generated histories.
 const (
-	tasks   = "tasks"
-	objects = "objects"
-	steps   = "steps"
+	tasks     = "tasks"
+	objects   = "objects"
+	steps     = "steps"
+	pipelines = "pipelines"
 )
 
 // test catches a fault by failing.
@@ -175,6 +176,12 @@ var promises = []promise{
 		}},
 		{"placed-messages", "the placement of a loop changes the order of its messages", simulation{steps, "stretch"}, []edit{
 			{"internal/run/agent/attempts/sprintwave.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
+		}},
+		{"stale-product", "a stage reuses a result although its earlier product has changed", simulation{pipelines, "stage"}, []edit{
+			{"scheduler/pipeline_wait.go", "found.sum = x.hashAfter(found.sum)", "_ = x.hashAfter(found.sum)"},
+		}},
+		{"partial-total", "a stage over all inputs runs after a job that has failed", simulation{pipelines, "stage"}, []edit{
+			{"scheduler/pipeline_wait.go", "case !earlier.hasSucceeded():", "case earlier.Cancelled:"},
 		}},
 		{"damaged-chunk", "a damaged file is read without a check", test{"internal/chunk/chunkdir", "TestSealedFilesAreChecked"}, []edit{
 			{"internal/chunk/chunkdir/chunkdir.go", "if !c.Intact() {", "if false {"},

@@ -100,7 +100,7 @@ func TestRun(t *testing.T) {
 		"DefaultFiles": f.testDefaultFiles, "FilesOfTheUser": f.testFilesOfTheUser,
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
-		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits, "ReuseWithEditedTable": f.testReuseWithEditedTable,
+		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits, "ShownStages": f.testShownStages, "ReuseWithEditedTable": f.testReuseWithEditedTable,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere, "ReuseOfReplicates": f.testReuseOfReplicates,
 		"ReuseWithChangedCommonFile": f.testReuseWithChangedCommonFile, "ReuseWithAppending": f.testReuseWithAppending, "KeptOptions": f.testKeptOptions,
 		"ReuseAfterEditedModule": f.testReuseAfterEditedModule, "RepeatedCommandContinuesItsJob": f.testRepeatedCommandContinuesItsJob,

@@ -112,6 +112,24 @@ func TestFiguresOfATask(t *testing.T) {
 	o.expect(`failures_total{cause="expired",queue="q"} 1`, `tasks_finished_total{queue="q",state="succeeded"} 0`)
 }
 
+func TestBadInputOfAPipelineIsOneFailure(t *testing.T) {
+	o := newObserved(t)
+	addJob := func(id string, earlier ...scheduler.EarlierJob) {
+		input := &scheduler.Submit{ID: id + ".0", Job: id, Kind: scheduler.Run, Inputs: 1, Options: &scheduler.TaskOptions{Queue: "q", Span: scheduler.Span{Count: 1}}}
+		o.apply(0, &scheduler.OpenJob{ID: id, Earlier: earlier}, input, &scheduler.SealJob{ID: id, Inputs: 1})
+	}
+	addJob("a")
+	addJob("b", scheduler.EarlierJob{ID: "a", Use: scheduler.FromEach})
+	addJob("c", scheduler.EarlierJob{ID: "b", Use: scheduler.FromAll})
+	o.apply(900)
+	o.expect(`tasks{queue="q",state="waiting"} 1`, `tasks{queue="q",state="delayed"} 2`)
+	o.apply(0, workerUp)
+	o.expect(`queue_oldest_waiting_seconds{queue="q"} 0`)
+	o.apply(1, report("a.0", 1, scheduler.Failure, "panic: no"))
+	o.expect(`tasks_finished_total{queue="q",state="failed"} 1`, `tasks_finished_total{queue="q",state="skipped"} 2`, `tasks{queue="q",state="parked"} 1`,
+		`failures_total{cause="panic",queue="q"} 1`, `failures_total{cause="other",queue="q"} 0`)
+}
+
 func TestFiguresOfReruns(t *testing.T) {
 	o := newObserved(t)
 	change := func(id string) {

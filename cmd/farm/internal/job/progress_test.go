@@ -1,6 +1,8 @@
 package job
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,5 +41,47 @@ func TestJobLine(t *testing.T) {
 		if got := jobLine(begun, j, 10*time.Second); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+func TestStageLines(t *testing.T) {
+	waits := tasks.JobWait{Cause: "earlier-job", Text: "job clean", Tasks: 5}
+	earlier := []*tasks.Job{
+		{ID: "clean", Inputs: 100, Done: 49, Succeeded: 49, Failed: 1, Running: 2, Rate: 5},
+		{ID: "analyse", Inputs: 100, Done: 40, Succeeded: 40, Failed: 1, Skipped: 1, SkippedTasks: 1, Running: 2, Rate: 500, Waiting: waits},
+	}
+	last := progressLine(&tasks.Job{Waiting: waits, Running: 1, Rate: 9}, 10, 100, 100, time.Second, "")
+	want := []string{
+		"clean   [==============                ] 49/100  1 failed  5.0/s  10s left",
+		"analyse [============                  ] 40/100  1 skipped  waits for job clean",
+		"plot    [===                           ] 10/100  waits for job clean",
+	}
+	if got := stageLines(earlier, "plot", last); !slices.Equal(got, want) {
+		t.Errorf("got\n%s", strings.Join(got, "\n"))
+	}
+	if left := earlier[1].Remaining(); left != 0 {
+		t.Errorf("a stage that waits for an earlier job promises %v", left)
+	}
+	long := append(slices.Repeat([]*tasks.Job{{ID: "done", State: "succeeded"}}, 30), earlier...)
+	if got := stageLines(long, "plot", last); len(got) != maxStageLines+2 || !slices.Equal(got[len(got)-3:], want) {
+		t.Errorf("a long pipeline has the lines\n%s", strings.Join(got, "\n"))
+	}
+}
+
+func TestLogGetsFewLinesOfStages(t *testing.T) {
+	var notes stageNotes
+	first, begun := &tasks.Job{ID: "a", Inputs: 9}, time.Now()
+	due := func(seconds time.Duration) bool {
+		return notes.due([]*tasks.Job{first, {ID: "b", Inputs: 9}}, begun.Add(seconds*time.Second))
+	}
+	got := []bool{due(0), due(100)}
+	first.Done++
+	got = append(got, due(101))
+	first.Done++
+	got = append(got, due(102))
+	first.Finished = begun
+	got = append(got, due(103))
+	if want := []bool{true, false, true, false, true}; !slices.Equal(got, want) || notes.told != "a: 2/9 done | b: 0/9 done" {
+		t.Errorf("got %v and %q, want %v", got, notes.told, want)
 	}
 }
