@@ -55,7 +55,7 @@ func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() err
 
 // IsFollowed reports whether the next command of a pipe waits for the ID of this command's job.
 func (f *Connector) IsFollowed() bool {
-	out := pipeOf(f.io.Out)
+	out := pipeOf(f.io.OutFile())
 	return out != nil && filelock.IsHeld(out)
 }
 
@@ -65,7 +65,7 @@ func (f *Connector) PassOn(ctx context.Context, conn *Connection) {
 		return
 	}
 	f.hasPassedOn = true
-	_ = pipeOf(f.io.Out).Close() // the next command reports a missing ID
+	_ = pipeOf(f.io.OutFile()).Close() // the next command reports a missing ID
 	select {
 	case <-time.After(claimTime):
 	case <-ctx.Done():

@@ -94,15 +94,19 @@ func (o *reportingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// OutFile returns standard output if it is a file or a pipe, and otherwise nil.
+func (s *Streams) OutFile() *os.File {
+	if out, ok := s.Out.(*reportingWriter); ok {
+		f, _ := out.w.(*os.File)
+		return f
+	}
+	return nil
+}
+
 // WritesTo reports whether standard output goes to a file.
 func (s *Streams) WritesTo(file os.FileInfo) bool {
-	if out, ok := s.Out.(*reportingWriter); ok {
-		if f, ok := out.w.(*os.File); ok {
-			own, err := f.Stat()
-			return err == nil && os.SameFile(file, own)
-		}
-	}
-	return false
+	own, err := s.OutFile().Stat() // nil has an error
+	return err == nil && os.SameFile(file, own)
 }
 
 // MakeOutPrivate prepares standard output for a token, a key or a backup. Call it before the farm

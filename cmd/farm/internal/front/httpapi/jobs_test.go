@@ -27,7 +27,7 @@ func TestJobs(t *testing.T) {
 		name string
 		run  func(*testing.T, user)
 	}{
-		{"cells", testJobOfCells}, {"life", testLifeOfAJob}, {"files", testJobWithFiles}, {"mistakes", testWrongJobs},
+		{"cells", testJobOfCells}, {"life", testLifeOfAJob}, {"pipeline", testPipeline}, {"files", testJobWithFiles}, {"mistakes", testWrongJobs},
 		{"edges", testEdgesOfJobs}, {"kept settings", testKeptSettings}, {"declared fold", testFoldFromItsNamespace}, {"continued", testContinuedJobOutlivesItsFirstMap},
 
 		{"files of the node", testFilesOfTheNode}, {"rights", testRightsToJobs}, {"pages", testPagesOfJobs}, {"broken connections", testBrokenConnections},
@@ -91,6 +91,27 @@ func Add(s string) string { all += s; return all }`
 	u.send("GET jobs?state=succeeded&limit=1", "", 200, `"id":"labels"`)
 	u.send("GET jobs/labels/files", "", 409, "keeps no files")
 	u.send("POST jobs/labels/retry", "", 409, "no failed inputs")
+}
+
+func testPipeline(_ *testing.T, u user) {
+	const source = `func Twice(n int) int { return 2 * n }
+func Count(all []int) int { return len(all) }`
+	u.send("POST jobs", `{"id":"stage1","command":["echo","{}"],"inputs":[1,2]}`, 201)
+	for range 2 {
+		u.send("POST jobs", cell(source, `"id":"stage2","call":"Twice","from":["stage1"]`), 201, `"from":["stage1"]`)
+	}
+	u.send("POST jobs", cell(source, `"call":"Count","from":["stage2"]`), 400, "int does not fit []int")
+	u.send("POST jobs", `{"command":["cat"],"from":["stage1"],"inputs":[1]}`, 400, "cannot have inputs")
+	u.send("POST jobs?wait=2m", `{"id":"stage3","command":["cat"],"from_all":["stage2"],"after":["stage1"]}`, 201, `"state":"succeeded"`)
+	u.send("GET jobs/stage3/results", "", 200, `"value":"2\n4\n"`)
+
+	// The retry of a job that has succeeded reaches its later stages, and its repetition does nothing.
+	u.send("POST jobs/stage1/retry", "", 409, "no failed inputs")
+	u.send("POST jobs?wait=2m", `{"id":"stage4","command":["false"],"from":["stage1"]}`, 201, `"state":"failed"`)
+	for range 2 {
+		u.with("Idempotency-Key", "stages").send("POST jobs/stage1/retry", "", 200)
+		u.send("GET jobs/stage4?wait=2m", "", 200, `"state":"failed"`, `"retries":1`)
+	}
 }
 
 func testLifeOfAJob(_ *testing.T, u user) {
