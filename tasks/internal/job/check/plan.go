@@ -167,6 +167,9 @@ func (m *Plan) JobSpec(attached cargo.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(m.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
 	spec.Signature = m.storedSignature()
+	if m.Program != nil && spec.GetsProducts() && m.signature.Inputs != nil { // the worker converts them, and has no compiler
+		spec.InputType = m.signature.Inputs.Encode()
+	}
 	if m.HasFold() {
 		spec.FoldArgs = m.Args
 	}
