@@ -61,10 +61,11 @@ func (f *fitter) zeroAdvice(fields ...string) string {
 // TakesNothing reports whether a result of Parameters describes a function without parameters.
 func (t *Type) TakesNothing() bool { return t.Kind == Any && t.Name == "" }
 
-// Arguments returns the type of each argument for a result of Parameters. A single list can take several arguments.
+// Arguments returns the type of each argument for a result of Parameters. A single list can take several
+// arguments, and a single argument can be an array for several parameters.
 func (t *Type) Arguments(count int) ([]*Type, error) {
 	parameters := []*Type{t}
-	if t.Tuple {
+	if t.Tuple && count > 1 {
 		parameters = nil
 		for _, f := range t.Fields {
 			parameters = append(parameters, f.Type)
@@ -109,7 +110,7 @@ func (t *Type) CheckLength(n int) error {
 func (t *Type) NewPlain() reflect.Value {
 	var plain any
 	switch {
-	case t.Pointer, t.takesJSON():
+	case t.Pointer, t.method != noMethod:
 	case t.Kind == String:
 		plain = new(string)
 	case t.Kind == Bytes && !t.array:
