@@ -17,6 +17,7 @@ import (
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/leaderstream"
 	"farm/internal/work/names"
+	"farm/internal/work/product"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/logtypes"
@@ -227,12 +228,12 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 
 // answerProductRequests sends a page for each request. Log entries can pass between two pages.
 func (x *session) answerProductRequests(requests []*api.ProductRequest) {
-	for _, q := range requests {
+	for i, q := range requests {
 		x.d.mu.Lock()
 		holds := x.Holds(q.Task, q.Attempt)
 		x.d.mu.Unlock()
 		reply := &api.ProductReply{Number: q.Number}
-		if holds {
+		if holds && i < product.MaxPageRequests {
 			x.d.store.FSM.View(func(s *scheduler.State) { reply.Products = x.Products(s, q) })
 		}
 		x.Push(&api.Instruction{Do: &api.Instruction_Products{Products: reply}})
