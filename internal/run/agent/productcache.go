@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"farm/internal/work/product"
 )
 
 const (
@@ -22,6 +24,7 @@ const (
 // productCache keeps the pages and the large results that many attempts need. It is safe for concurrent use.
 type productCache struct {
 	inUse *semaphore.Weighted // see productUseBytes
+	asked *semaphore.Weighted // see product.MaxPageRequests
 
 	mu      sync.Mutex
 	entries map[any]*productEntry
@@ -38,7 +41,7 @@ type productEntry struct {
 }
 
 func newProductCache() *productCache {
-	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), entries: map[any]*productEntry{}}
+	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), asked: semaphore.NewWeighted(product.MaxPageRequests), entries: map[any]*productEntry{}}
 }
 
 // cached returns the value with a key. If the cache lacks it, one of the concurrent callers loads it. load also

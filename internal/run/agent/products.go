@@ -51,7 +51,7 @@ func (g *Agent) EachProduct(ctx context.Context, a *attempts.Attempt, index int,
 		for _, r := range page {
 			err := g.withResults(ctx, feed, r, want, func(results *api.Outcome) (err error) {
 				for i := 0; i < int(r.Count) && err == nil; i++ {
-					err = visit(productOf(feed.Job, next+uint64(i), r, results, int(r.Index)+i, want))
+					err = visit(productOf(a, feed.Job, next+uint64(i), r, results, int(r.Index)+i, want))
 				}
 				return err
 			})
@@ -63,14 +63,14 @@ func (g *Agent) EachProduct(ctx context.Context, a *attempts.Attempt, index int,
 		if next >= feed.First+feed.Count {
 			return nil
 		}
-		if page, err = g.productPage(ctx, a, index, next); err != nil {
+		if page, err = g.awaitPage(ctx, a, index, next); err != nil {
 			return err
 		}
 	}
 }
 
 // productOf returns the product of a range that has an index in results.
-func productOf(job string, position uint64, r *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
+func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
 	p := Product{Position: position, Refusal: r.Error, IsOutput: r.IsOutput}
 	if p.Refusal != nil {
 		return p
@@ -81,11 +81,15 @@ func productOf(job string, position uint64, r *api.ProductRange, results *api.Ou
 	if want.Files {
 		p.Files = r.Files
 	}
+	isHere := a.Assign.Folder != "" // files then stay in the folder of the client
 	switch {
 	case p.Missing != "":
 		const text = "the result of input %d of job %s has no JSON, because %s: let its function return less, or plain data"
 		p.Refusal = product.Errorf(product.Unusable, text, position, job, p.Missing).TaskError
-	case want.Files && r.Discarded != "":
+	case isHere && p.Files != nil:
+		const text = "input %d of job %s has created its files in a private folder, but this stage runs in yours: give --here to both jobs or to neither"
+		p.Refusal = product.Errorf(product.Unusable, text, position, job).TaskError
+	case !isHere && want.Files && r.Discarded != "":
 		const text = "input %d of job %s has not kept its files, such as %.200q: repeat the pipeline with --keep-files for that stage"
 		p.Refusal = product.Errorf(product.Unusable, text, position, job, r.Discarded).TaskError
 	}
@@ -149,7 +153,20 @@ type pageKey struct {
 	first      uint64
 }
 
-// productPage returns the products of a feed from a position on, and at least one.
+// awaitPage returns the products of a feed from a position on, and at least one. An attempt that the leader has given up
+// keeps asking. The leader will revoke it or take it back, and then a failure would count.
+func (g *Agent) awaitPage(ctx context.Context, a *attempts.Attempt, index int, first uint64) ([]*api.ProductRange, error) {
+	for delay := TransferDelayMin; ; {
+		page, err := g.productPage(ctx, a, index, first)
+		if !errors.Is(err, errNotHeld) {
+			return page, err
+		}
+		if !WaitAndDouble(ctx, &delay) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
 func (g *Agent) productPage(ctx context.Context, a *attempts.Attempt, index int, first uint64) ([]*api.ProductRange, error) {
 	load := func() (*api.ProductReply, int64, error) {
 		reply, err := g.askForPage(ctx, &api.ProductRequest{Task: a.Task, Attempt: a.Number, Feed: uint32(index), First: first})
@@ -167,7 +184,7 @@ func (g *Agent) productPage(ctx context.Context, a *attempts.Attempt, index int,
 // rangeOverhead estimates the memory of a decoded range beyond its encoding, in bytes.
 const rangeOverhead = 1 << 10
 
-var errAttemptOver = errors.New("the leader gives the products of earlier jobs only to the current attempt")
+var errNotHeld = errors.New("the leader does not know that the worker holds the attempt")
 
 // pageCalls has the requests that wait for their replies. The agent's lock guards it.
 type pageCalls struct {
@@ -189,6 +206,10 @@ func (p *pageCalls) answer(r *api.ProductReply) {
 }
 
 func (g *Agent) askForPage(ctx context.Context, q *api.ProductRequest) (*api.ProductReply, error) {
+	if err := g.products.asked.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer g.products.asked.Release(1)
 	call := &pageCall{request: q, replies: make(chan *api.ProductReply, 1)}
 	g.mu.Lock()
 	g.pageCalls.last++
@@ -199,7 +220,7 @@ func (g *Agent) askForPage(ctx context.Context, q *api.ProductRequest) (*api.Pro
 	select {
 	case reply := <-call.replies:
 		if len(reply.Products) == 0 {
-			return nil, errAttemptOver
+			return nil, errNotHeld
 		}
 		return reply, nil
 	case <-ctx.Done():

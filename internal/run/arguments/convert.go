@@ -118,7 +118,7 @@ func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, el
 		}
 	}
 	in.JSON = append(withComma(in.JSON), j...)
-	if len(unit) > 0 {
+	if isOneValue := t == nil || !t.Tuple; isOneValue && len(unit) > 0 {
 		in.Exact = exact.Append(in.Exact, c.pathOf(argument, element), unit)
 	}
 	return nil

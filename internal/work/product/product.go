@@ -24,6 +24,9 @@ const (
 	MaxBatchBytes = 16 << 20
 )
 
+// MaxPageRequests is the number of pages that a worker awaits at most. It bounds the replies in the leader's memory.
+const MaxPageRequests = 8
+
 // Error is the reason why an input fails without running. Another attempt would not help.
 type Error struct{ *api.TaskError }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"farm/api"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/command/argv"
 	"farm/internal/run/agent"
@@ -23,13 +22,20 @@ func (x *execution) readProducts(contents *workdir.Contents) error {
 	x.stdin.Close()
 	contents.Inherited, contents.Common = nil, nil
 	for i, feed := range a.Assign.Feeds {
+		files := &contents.Inherited
+		if feed.Shared {
+			files = &contents.Common
+		}
 		want := agent.Wanted{Results: i == 0 || a.Assign.Feeds[0].All, Files: agent.WantsFiles(a, i)}
 		err := x.Agent.EachProduct(x.ctx, a, i, want, func(p agent.Product) error {
 			if p.Refusal != nil {
 				return product.Error{TaskError: p.Refusal}
 			}
-			if err := x.inherit(contents, feed, p); err != nil || !want.Results {
-				return err
+			if p.Files != nil {
+				*files = append(*files, product.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
+			}
+			if !want.Results {
+				return nil
 			}
 			return x.writeInput(p)
 		})
@@ -38,22 +44,6 @@ func (x *execution) readProducts(contents *workdir.Contents) error {
 		}
 	}
 	return x.stdin.Flush()
-}
-
-// inherit adds the files of a product to the contents of the folder.
-func (x *execution) inherit(contents *workdir.Contents, feed *api.Feed, p agent.Product) error {
-	files := product.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files}
-	switch {
-	case p.Files == nil:
-	case x.here != nil:
-		const text = "input %d of job %s has created its files in a private folder, but this stage runs in yours: use --here for both stages, or for neither"
-		return product.Errorf(product.Unusable, text, p.Position, feed.Job)
-	case feed.Shared:
-		contents.Common = append(contents.Common, files)
-	default:
-		contents.Inherited = append(contents.Inherited, files)
-	}
-	return nil
 }
 
 // writeInput adds the output of a command to standard input, or the result of a function as one line of JSON.
