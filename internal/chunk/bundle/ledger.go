@@ -39,13 +39,13 @@ func factOf(description []byte) fact {
 	return fact(binary.BigEndian.Uint64(sum[:]))
 }
 
-// writtenFact says that farm has written some content to a real path.
+// writtenFact returns the entry of the ledger for "farm wrote this content to this path". The path has no symbolic links.
 func writtenFact(path string, content checksum) fact {
 	b := wire.AppendInt(wire.AppendString([]byte("written"), path), content.size)
 	return factOf(wire.AppendUint(wire.AppendUint(b, uint64(content.ieee)), uint64(content.castagnoli)))
 }
 
-// sentFact says that a task or job has received a version of a file under a name.
+// sentFact returns the entry of the ledger for "this task or job got this version of a file under this name".
 func sentFact(receiver, name string, v version) fact {
 	b := wire.AppendString(wire.AppendString([]byte("sent"), receiver), name)
 	b = wire.AppendInt(wire.AppendUint(b, v.inode), v.size)

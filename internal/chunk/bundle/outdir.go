@@ -42,7 +42,7 @@ type OutDir struct {
 	changed    sync.Cond // signals that published has grown
 	waiting    []staged
 	added      int // entries that have ever been in waiting
-	published  int // those of them that are done
+	published  int // added entries that are done
 	publishing bool
 	delivered  Delivery // since the last Flush
 	err        error    // the first failure of publish

@@ -95,8 +95,8 @@ func (d *OutDir) factOf(name string, content checksum) fact {
 	return writtenFact(filepath.Join(d.fence.out, filepath.FromSlash(name)), content)
 }
 
-// isProduct reports whether the ledger has a writtenFact, or the farm a file that it describes. All calls together read
-// each kept bundle at most once.
+// isProduct reports whether farm has produced a file, which is given as its writtenFact. It asks the ledger, and then
+// searches the bundles that the farm keeps. All calls together read each bundle at most once.
 func (d *OutDir) isProduct(wanted fact) bool {
 	if d.ledger.has(wanted) {
 		return true

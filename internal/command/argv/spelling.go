@@ -48,7 +48,8 @@ func (t *Template) Variables() (names []string) {
 // leaves as text. unset has the variables that the line reads, and that nothing sets.
 func (t *Template) CheckSpelling(raw json.RawMessage, unset []string) error {
 	hasText := t.has(doubtful) || (t.has(named) && t.has(whole)) // Expand has checked all other braces
-	if len(raw) == 0 || IsFailing(raw) || (!hasText && len(unset) == 0) {
+	mayBeMisspelt := hasText || len(unset) > 0
+	if len(raw) == 0 || IsFailing(raw) || !mayBeMisspelt {
 		return nil
 	}
 	in, err := parseInput(raw)

@@ -83,7 +83,8 @@ func (v *Visit) isOwnProduct(e *entry) bool {
 	}
 	isSharedLog := e.Grown && e.Command != 0
 	hasMadeIt := e.Maker == v.record.Programs || e.Maker == 0
-	return isSharedLog || (hasMadeIt && (e.Command == v.record.Command || e.Stamp == 0))
+	isOwnOrRemoved := e.Command == v.record.Command || e.Stamp == 0
+	return isSharedLog || (hasMadeIt && isOwnOrRemoved)
 }
 
 // isInputOfEarlierStage reports whether an earlier stage has carried a change to its products, which the command names.
@@ -161,7 +162,8 @@ func (v *Visit) accepts(job, path string) bool {
 	}
 	name, earlier := v.key(path), v.ledger.visit(job)
 	e := v.ledger.Files[name]
-	return v.ignored.match(name) || (patterns(earlier.Accepted).match(name) && e != nil && e.Changed <= earlier.Checked)
+	isUnchangedSince := e != nil && e.Changed <= earlier.Checked
+	return v.ignored.match(name) || (isUnchangedSince && patterns(earlier.Accepted).match(name))
 }
 
 // isUnnamedOutput reports whether the command has written a file without naming it.

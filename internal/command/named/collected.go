@@ -37,7 +37,8 @@ func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
 	for _, job := range v.ledger.Visits {
 		hasAppended := c.appended && job.Start >= e.Reset
 		isOtherRun := job.Job != f.job.ID && !job.isIdle()
-		if job.Command == v.record.Command && isOtherRun && (hasAppended || job.Job == e.Job) {
+		hasWritten := hasAppended || job.Job == e.Job
+		if job.Command == v.record.Command && isOtherRun && hasWritten {
 			jobs = append(jobs, job.Job)
 		}
 	}

@@ -28,7 +28,8 @@ func scriptsIn(words shell.Words) (paths []string) {
 			file := shell.Join(folder, name)
 			isCommand := w.Use == shell.Command && strings.Contains(name, "/")
 			isWrapped := strings.HasPrefix(name, "./") && isExecutable(file) // as after nice
-			if isCommand || isWrapped || (awaitsScript && w.Use == shell.Argument) {
+			isInterpreted := awaitsScript && w.Use == shell.Argument
+			if isCommand || isWrapped || isInterpreted {
 				paths = append(paths, tidy(file))
 			}
 		}

@@ -86,7 +86,8 @@ func (s *survey) size() int { return len(s.files) + len(s.folders) }
 
 func (s *survey) isOver(ctx context.Context) bool {
 	hasGlanced := s.glance && s.size() > minSurveyed && time.Since(s.began) > glanceTime
-	return ctx.Err() != nil || hasGlanced || (s.isRecent == nil && s.size() >= maxSurveyed)
+	isFull := s.isRecent == nil && s.size() >= maxSurveyed
+	return ctx.Err() != nil || hasGlanced || isFull
 }
 
 // addEntries adds the entries of a folder, and returns the folders among them. It reports whether the look can go on.
@@ -121,7 +122,8 @@ func (s *survey) add(ctx context.Context, name string) bool {
 	}
 	_, stamp := identify(info)
 	hasRoom := s.size() < maxSurveyed
-	isWanted := hasRoom || (s.isRecent != nil && s.size() < 2*maxSurveyed && s.isRecent(stamp))
+	hasRoomForRecent := s.isRecent != nil && s.size() < 2*maxSurveyed
+	isWanted := hasRoom || (hasRoomForRecent && s.isRecent(stamp))
 	switch {
 	case info.IsDir() && hasRoom:
 		s.record(ctx, func() { s.folders[name] = false })

@@ -59,7 +59,7 @@ type Visit struct {
 	wide     patterns // see step
 
 	followed      pathSet // paths whose change makes an input run again
-	inputs        pathSet // those of them that are inputs, or belong to only some inputs
+	inputs        pathSet // followed paths that are inputs, or that only some inputs name
 	scripts       pathSet // those that the command runs
 	inUse         pathSet // see RecordUse
 	declaredInUse pathSet

@@ -16,8 +16,8 @@ var (
 
 // variableUse describes what the scripts of a command line do with variables.
 type variableUse struct {
-	unset  []string        // are read, and the script has neither set them nor a default for them
-	needed []string        // those of them that can only come from the environment of the command
+	unset  []string        // variables that the script reads without setting them or giving a default
+	needed []string        // unset variables that can only come from the environment of the command
 	known  map[string]bool // are set or have a default, anywhere
 }
 

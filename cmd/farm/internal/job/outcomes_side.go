@@ -20,8 +20,8 @@ type sideOutcomes struct {
 	discarded    bool     // the user knows that files are discarded
 	noticed      []string // the beginnings of the notices of workers that the user has read
 	hasFiles     bool     // the farm keeps files of a result
-	conflicts    int      // files whose names belong to other ones
-	existing     int      // those of them whose names belong to files of the user
+	conflicts    int      // created files whose names are already taken
+	existing     int      // conflicts with a file of the user
 	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
 	failedJoined int      // joined tasks that have failed or were cancelled
 }

@@ -132,7 +132,10 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastParts map[st
 
 // createdNothing reports whether a part has neither kept nor discarded files. The part can be nil.
 func createdNothing(part *tasks.Info) bool {
-	return part == nil || (part.CreatedBytes == 0 && part.Discarded == "" && !part.FilesGone)
+	if part == nil {
+		return true
+	}
+	return part.CreatedBytes == 0 && part.Discarded == "" && !part.FilesGone
 }
 
 // finishNamespace reports the files that the folder of a namespace has received. The part can be nil.
