@@ -179,7 +179,7 @@ func (f commandFarm) testRefusedStages(t *testing.T) {
 		"farm run --from messy -- echo ran":                                            "again with --keep-files",
 		"farm run --here --from waits -- echo ran":                                     "--here to both jobs",
 		"farm run --from stays -- echo ran":                                            "--here to both jobs",
-		"farm run --ssh lab --from waits -- echo ran":                      `"farm worker --ssh"`,
+		"farm run --ssh lab --from waits -- echo ran":                                  `"farm worker --ssh"`,
 		"farm run --slurm '-c 1' --after waits -- echo ran":                            `"farm worker --slurm"`,
 	} {
 		r := f.shell(t, script)
