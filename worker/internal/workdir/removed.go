@@ -14,7 +14,7 @@ func (f *Folder) Removed() string {
 	for _, all := range []map[string]*placed{f.input, f.shared} {
 		examined := 0
 		for name := range all {
-			if _, err := stampAt(unix.AT_FDCWD, f.path+"/"+name); errors.Is(err, unix.ENOENT) {
+			if _, err := stampAt(unix.AT_FDCWD, f.path+"/"+name); errors.Is(err, unix.ENOENT) && name != stdinName {
 				return name
 			}
 			examined++
