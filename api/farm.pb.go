@@ -18182,7 +18182,7 @@ func (x *ProductRequest) GetFirst() uint64 {
 type ProductReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Products      []*ProductRange        `protobuf:"bytes,2,rep,name=products,proto3" json:"products,omitempty"` // none if the worker does not hold the attempt
+	Products      []*ProductRange        `protobuf:"bytes,2,rep,name=products,proto3" json:"products,omitempty"` // none if the leader has given the attempt up; the worker then asks again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
