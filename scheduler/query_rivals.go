@@ -253,7 +253,8 @@ func (t *TaskRecord) earlierJobOfItsToken(earlier []*TaskRecord) *TaskRecord {
 	for _, other := range earlier {
 		isOfOtherJob := other.Job != "" && other.Job != t.Job && other.By == t.By
 		keysTakeTurns := t.placing.HasKey() && other.placing.HasKey() && other.Options.Key != t.Options.Key
-		if isOfOtherJob && !keysTakeTurns && !t.hasTurnsOfLoop() {
+		stagesTakeTurns := t.Job != "" && (t.IsOfStage() || other.IsOfStage()) // their inputs keep their places
+		if isOfOtherJob && !keysTakeTurns && !stagesTakeTurns && !t.hasTurnsOfLoop() {
 			return other
 		}
 	}
