@@ -534,7 +534,7 @@ func (n *node) proposeReviewed(command scheduler.Command) {
 // checkBlame checks that WorkerLost names every attempt that the worker reported as started and
 // that has not ended.
 func (n *node) checkBlame(c *scheduler.WorkerLost) {
-	if c.Guess {
+	if c.Guess || n.w.plan.pipelines { // there the ID of a started task can return
 		return
 	}
 	began := map[scheduler.AttemptRef]bool{}

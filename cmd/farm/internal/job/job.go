@@ -71,10 +71,11 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 		return err
 	}
 	columns := []string{"ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK", "BY", "STORED", "RUNS"}
+	optional := []string{"FOLDED", "TOOK"}
 	if slices.ContainsFunc(list, (*tasks.Job).IsStage) {
-		columns = append(columns, "PIPELINE")
+		columns, optional = append(columns, "PIPELINE"), append(optional, "BY", "STORED", "CREATED")
 	}
-	t := a.io.Table(columns...).KeepReadable(columns[len(columns)-1], "FOLDED", "TOOK")
+	t := a.io.Table(columns...).KeepReadable(columns[len(columns)-1], optional...)
 	for _, j := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Job(j)); err != nil {
@@ -361,7 +362,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
 	}
 	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)
-	if j.Stopped != "" {
+	if j.Stopped != "" && (j.Skipped == 0 || j.FailedTasks() > 0) {
 		a.io.Message("%s", j.Stopped)
 	}
 	a.noteIncomplete(j)
