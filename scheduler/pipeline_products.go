@@ -187,9 +187,7 @@ func (p *Pipelines) batchAt(j *Job, position uint64, hint Span) *TaskRecord {
 func (x *Product) hashAfter(sum chunk.Hash) chunk.Hash {
 	t, o := x.Task, x.stored.get()
 	b := wire.AppendBool(sum[:], o.Discarded)
-	if t.Options != nil {
-		b = wire.AppendString(b, t.Options.Work)
-	}
+	b = wire.AppendString(b, t.Options.workKind().Stated())
 	for _, form := range o.Forms(x.Index) {
 		b = wire.AppendBytes(b, form)
 	}

@@ -479,6 +479,24 @@ func TestSkipsNameTheFirstCauseAndAreNoFailures(t *testing.T) {
 	}
 }
 
+// The retry of a cell has no options, and its result is not in a batch. Neither may count as a change.
+func TestReuseAfterARetriedCell(t *testing.T) {
+	w := newChain(t, 8)
+	a := w.stage("a")
+	a.isCommand, a.bad[3] = false, true
+	w.submitAll(func() {})
+	w.finish()
+	a.bad = nil
+	w.retry("c", func() {})
+	w.finish()
+	w.submitAll(func() {})
+	w.finish()
+	w.check()
+	if w.ran["b"]+w.ran["c"] > 0 {
+		t.Errorf("the stages have run %v inputs", w.ran)
+	}
+}
+
 func TestAnItemPassesAllStagesFirst(t *testing.T) {
 	w := newChain(t, 40)
 	w.submitAll(func() {})
