@@ -19,12 +19,14 @@ func (f commandFarm) shell(t *testing.T, script string) commandResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	bin := t.TempDir()
-	if err := os.Symlink(os.Args[0], filepath.Join(bin, "farm")); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"ssh", "sbatch", "srun"} { // no test may reach another machine
-		writeScript(t, bin, name, "#!/bin/sh\nexit 1\n")
+	bin := f.dir + ".bin" // another PATH would end the reuse of --here
+	if !fileExists(bin) {
+		for _, name := range []string{"ssh", "sbatch", "srun"} { // no test may reach another machine
+			writeScript(t, bin, name, "#!/bin/sh\nexit 1\n")
+		}
+		if err := os.Symlink(os.Args[0], filepath.Join(bin, "farm")); err != nil {
+			t.Fatal(err)
+		}
 	}
 	cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script)
 	cmd.Dir, cmd.WaitDelay = f.dir, 10*time.Second
@@ -128,8 +130,8 @@ func (f commandFarm) testInputsOfStages(t *testing.T) {
 	const stage = `farm run --id copies --from sheet --tag --out-dir out --shell -- 'cp {n}.made sub/{sample}; echo {#} $(cat); echo said >&2'`
 	for range 2 {
 		r := f.shell(t, stage)
-		r.prints(t, "x\t1\t1 1\ny\t2\t2 2\n")
-		r.has(t, 0, "y\t2\tsaid")
+		r.prints(t, "x 1\t1 1\ny 2\t2 2\n")
+		r.has(t, 0, "y 2\tsaid")
 	}
 	if got := readFileIn(t, f.dir, "out/sub/y"); got != "2\n" {
 		t.Errorf("out/sub/y has %q", got)
@@ -155,7 +157,7 @@ func (f commandFarm) testFunctionStages(t *testing.T) {
 	f.shell(t, `farm map --detach --id days --grid day=1,2 --grid hour=3 --call Measure f.go`).prints(t, "days\n")
 	f.shell(t, `farm map --from days --call Other f.go`).has(t, exitUsage, "the results of job days do not fit Other", "field Temp")
 	f.shell(t, `farm map --from-all days --call Warmer f.go`).has(t, exitUsage, "[]Celsius does not fit Celsius")
-	f.shell(t, `farm map --from days --call Measure f.go`).has(t, exitUsage, "but it takes 2")
+	f.shell(t, `farm map --from days --call Measure f.go`).has(t, exitUsage, "Celsius does not fit a function of several parameters")
 	f.shell(t, `farm map --id warm --from days --call Warmer --fold sum:Add --with-inputs --out warm.csv f.go && cat warm.csv`).
 		prints(t, "11\nday,hour,result,error\n1,3,4,\n2,3,7,\n")
 	f.shell(t, `farm job results --with-inputs --out again.csv warm && cmp warm.csv again.csv`).prints(t, "")
@@ -240,6 +242,13 @@ func (f commandFarm) testPipelineHere(t *testing.T) {
 	writeScript(t, f.dir, "second", "#!/bin/sh\ncat $1.1 >$1.2\n")
 	run("1 7 3\n", "reused 3 inputs, computed 0")
 	run("1 7 3\n", "reused 1 input, computed 0")
+
+	// The first stage has ended, so its repetition is a new job. The second one would then write its files twice at once.
+	const waiting = `farm run --here --detach --reuse --files 'raw/*' -- ./first {} | farm run --here --detach --queue twice --from - -- cat`
+	old := strings.TrimSpace(f.shell(t, "farm queue pause twice >&2 && "+waiting).out)
+	f.shell(t, waiting).has(t, exitRefused, `"farm job cancel `+old+`"`)
+	f.shell(t, "farm run --here --detach --queue twice --from "+old+" -- cat").has(t, 0)
+	f.shell(t, "farm job cancel "+old+" && "+waiting).has(t, 0)
 }
 
 func TestStageNeedsTheNewestLevel(t *testing.T) {

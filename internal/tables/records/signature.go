@@ -85,7 +85,7 @@ func (c comparison) fit(from, to *Type) error {
 		if slices.Contains([]Kind{Time, String, Any, Other}, to.Kind) {
 			return nil
 		}
-	case from.Tuple:
+	case from.Tuple || to.Tuple:
 		return c.tuple(from, to)
 	case isList && (to.Kind == List || to.Kind == Bytes):
 		if !from.array || !to.resizes(from.length) {
@@ -114,17 +114,36 @@ func misfit(from, to *Type) error { return fmt.Errorf("%s does not fit %s", from
 
 func (t *Type) isNumber() bool { return t.Kind == Integer || t.Kind == Float }
 
-// tuple compares several results, which JSON has as a list, with a type.
+// tuple compares several results or several parameters, which JSON has as a list, with a list or with each other.
 func (c comparison) tuple(from, to *Type) error {
-	if len(from.Fields) == 0 || to.Kind != List || to.resizes(len(from.Fields)) {
+	count := len(from.Fields)
+	if !from.Tuple {
+		count = len(to.Fields)
+	}
+	given, wanted := from.elements(count), to.elements(count)
+	if count == 0 || len(given) != count || len(wanted) != count {
 		return misfit(from, to)
 	}
-	for _, f := range from.Fields {
-		if err := c.fit(f.Type, to.Elem); err != nil {
+	for i := range count {
+		if err := c.fit(given[i], wanted[i]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// elements returns the types in a Tuple, or those in a list if it can have a number of elements. Other types have none.
+func (t *Type) elements(count int) (list []*Type) {
+	if t.Kind == List && !t.resizes(count) {
+		return slices.Repeat([]*Type{t.Elem}, count)
+	}
+	if !t.Tuple {
+		return nil
+	}
+	for _, f := range t.Fields {
+		list = append(list, f.Type)
+	}
+	return list
 }
 
 // structs compares two structs. The second may omit fields. It may have further ones only if they can be missing.

@@ -44,7 +44,7 @@ func TestCheckFitAgreesWithFolds(t *testing.T) {
 		return fold, CheckFit(results, SignatureOf(b).Inputs)
 	}
 	for _, from := range append(list, "Own", "Maybe", "(int, error)", "(int, int)", "") {
-		for _, to := range append(list, "Maybe") {
+		for _, to := range append(list, "Maybe", "int, int") {
 			fold, stage := check(from, to)
 			staysZero := fold == nil && to == "Tree" && stage != nil // a fold only warns of a further field
 			if (fold == nil) != (stage == nil) && !staysZero {

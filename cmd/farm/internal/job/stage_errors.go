@@ -101,7 +101,5 @@ func (a *actions) tellOfPipeline(ctx context.Context, conn *connect.Connection, 
 	if j.Reused > 0 {
 		a.warnOfRefresh(ctx, conn, id)
 	}
-	if j.State != "succeeded" && j.Done < j.Inputs {
-		a.tellStillRunning(j)
-	}
+	a.tellStillRunning(j)
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 
+	"farm/api"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
@@ -27,8 +29,16 @@ func FindRunning(ctx context.Context, farm record.Farm, m *describe.Map) (string
 		}
 		for _, job := range jobs {
 			isEnding := job.Cancelling || job.Stopped != ""
-			hasUnwantedResults := job.Reused > 0 && !m.Reuse
-			if isEnding || hasUnwantedResults || !slices.Equal(job.Spec.GetArgv(), m.Spec.Argv) {
+			if isEnding || !slices.Equal(job.Spec.GetArgv(), m.Spec.Argv) {
+				continue
+			}
+			if !hasSameEarlierJobs(job, m.Spec) {
+				if err := refuseSecondStage(ctx, farm, m, job); err != nil {
+					return "", err
+				}
+				continue
+			}
+			if hasUnwantedResults := job.Reused > 0 && !m.Reuse; hasUnwantedResults {
 				continue
 			}
 			switch same, err := repeatsJob(ctx, farm, *m, job); {
@@ -40,6 +50,40 @@ func FindRunning(ctx context.Context, farm record.Farm, m *describe.Map) (string
 		}
 	}
 	return "", nil
+}
+
+func hasSameEarlierJobs(job record.Job, spec *api.JobSpec) bool {
+	return slices.Equal(job.From, spec.From) && slices.Equal(job.FromAll, spec.FromAll) && slices.Equal(job.After, spec.After)
+}
+
+// refuseSecondStage returns ErrConflict if a map repeats a running stage with the same command, but for a new run of its earlier
+// jobs. That happens if a user starts a pipeline again whose first stage has ended. The map cannot continue such a job.
+func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, job record.Job) error {
+	if len(job.From) == 0 || len(job.From) != len(m.Spec.From) || job.Attendance == record.Held || slices.Contains(m.Spec.From, job.Id) {
+		return nil
+	}
+	for i, id := range job.From {
+		old, oldErr := farm.Job(ctx, id)
+		now, err := farm.Job(ctx, m.Spec.From[i])
+		if oldErr != nil || err != nil || !slices.Equal(old.Spec.GetArgv(), now.Spec.GetArgv()) { // the map itself reports an error
+			return nil
+		}
+	}
+	plan, err := check.Description(ctx, farm, m)
+	if err != nil {
+		return err
+	}
+	own := *plan.Map
+	own.ID, plan.Map = job.Id, &own
+	j := &Job{farm: farm, plan: plan, opened: job}
+	if err := j.checkReceived(ctx); err != nil {
+		return err
+	}
+	if same, err := j.hasSameInputs(ctx); !same {
+		return err
+	}
+	return fmt.Errorf(`%w: job %s of an earlier pipeline still runs this command for the same inputs in this folder, and both jobs would write the `+
+		`same files; first use "farm job wait %[2]s" or "farm job cancel %[2]s"`, conn.ErrConflict, job.Id)
 }
 
 // repeatsJob reports whether a map is the repetition of a job. ErrConflict also means that it is not.
