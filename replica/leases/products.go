@@ -26,6 +26,10 @@ var (
 
 // feedsOf returns api.Assign.Feeds.
 func feedsOf(s *scheduler.State, t *scheduler.TaskRecord) (feeds []*api.Feed) {
+	if !s.Pipelines.IsOpenStage(t.Job) {
+		return nil
+	}
+	t = s.Task(t.ID) // the record of a second attempt does not tell a subtask from an input
 	for i, earlier := range s.Pipelines.EarlierOf(t) {
 		if earlier.Use == scheduler.AfterAll {
 			break
@@ -53,19 +57,13 @@ func describeFeed(s *scheduler.State, t *scheduler.TaskRecord, earlier scheduler
 	return feed
 }
 
-// Holds reports whether the leader has assigned an attempt to the worker, and still waits for its report.
-func (x *Session) Holds(task string, attempt uint32) bool {
-	assigned, ok := x.assigned[task]
-	return ok && assigned == attempt
-}
-
-// Products returns the page for a request about an attempt that the worker holds. It returns nothing if the task has ended,
-// or does not get that product. Like Commands, it is safe for concurrent use.
+// Products returns the page for a request of the worker. It returns nothing unless the worker holds the attempt, and the
+// attempt gets that product. Like Commands, it is safe for concurrent use.
 func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.ProductRange {
-	if !s.IsLive(q.Task) {
+	t := s.Task(q.Task)
+	if a := t.LiveAttempt(q.Attempt); a == nil || a.Worker != x.worker || a.Incarnation != x.incarnation {
 		return nil
 	}
-	t := s.Task(q.Task)
 	earlier := s.Pipelines.EarlierOf(t)
 	if uint64(q.Feed) >= uint64(len(earlier)) || earlier[q.Feed].Use == scheduler.AfterAll {
 		return nil

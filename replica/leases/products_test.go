@@ -62,17 +62,24 @@ func TestOnlyNewWorkersGetProducts(t *testing.T) {
 	if why := fmt.Sprint(l.s.WaitReasons().Of(task)); task.Worker != "" || !strings.Contains(why, "upgrade a worker") {
 		t.Fatalf("the task has the worker %q, and waits for %s", task.Worker, why)
 	}
+	_, old := l.attach(&api.Hello{Worker: "old", Incarnation: 1})
+	q := &api.ProductRequest{Task: "b.0", Attempt: 1}
+	if x := l.attachNew(); x.Products(l.s, q) == nil || old.Products(l.s, q) != nil {
+		t.Error("the products must go to the worker that holds the attempt, and to no other")
+	}
+}
+
+func (l *leader) attachNew() *Session {
 	l.step(&scheduler.WorkerUp{Worker: "new", Incarnation: 1, Slots: 1, Has: []string{kinds.LevelCapability(kinds.ProductsLevel)}})
 	_, x := l.attach(&api.Hello{Worker: "new", Incarnation: 1})
-	if !x.Holds("b.0", 1) || x.Holds("b.0", 2) || x.Holds("a.0", 1) {
-		t.Errorf("the new worker holds %v", x.assigned)
-	}
+	return x
 }
 
 func TestPagesAreBounded(t *testing.T) {
 	for _, c := range []struct{ tasks, batch, bytesEach int }{{2, 1, 1}, {requestedPage.tasks + 20, 1, 1}, {8, 4096, 100}} {
 		l := withStage(t, scheduler.FromAll, c.tasks, c.batch, c.bytesEach)
-		feed, x := feedsOf(l.s, l.s.Task("b.0"))[0], &Session{}
+		x := l.attachNew()
+		feed := feedsOf(l.s, l.s.Task("b.0"))[0]
 		page, limits, next := feed.Products, assignedPage, 0
 		for len(page) > 0 {
 			if size := proto.Size(&api.ProductReply{Products: page}); size > limits.bytes*11/10 || len(page) > limits.tasks {
@@ -86,12 +93,12 @@ func TestPagesAreBounded(t *testing.T) {
 					next++
 				}
 			}
-			page, limits = x.Products(l.s, &api.ProductRequest{Task: "b.0", First: uint64(next)}), requestedPage
+			page, limits = x.Products(l.s, &api.ProductRequest{Task: "b.0", Attempt: 1, First: uint64(next)}), requestedPage
 		}
 		if next != c.tasks*c.batch || feed.Count != uint64(next) {
 			t.Errorf("%v: the pages have %d of %d products", c, next, feed.Count)
 		}
-		for _, q := range []*api.ProductRequest{{Task: "b.0", Feed: 1}, {Task: "a.0"}, {Task: "none"}} {
+		for _, q := range []*api.ProductRequest{{Task: "b.0", Attempt: 1, Feed: 1}, {Task: "b.0", Attempt: 2}, {Task: "a.0", Attempt: 1}, {Task: "none"}} {
 			if page := x.Products(l.s, q); page != nil {
 				t.Errorf("%v has the answer %v", q, page)
 			}

@@ -229,11 +229,8 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 // answerProductRequests sends a page for each request. Log entries can pass between two pages.
 func (x *session) answerProductRequests(requests []*api.ProductRequest) {
 	for i, q := range requests {
-		x.d.mu.Lock()
-		holds := x.Holds(q.Task, q.Attempt)
-		x.d.mu.Unlock()
 		reply := &api.ProductReply{Number: q.Number}
-		if holds && i < product.MaxPageRequests {
+		if i < product.MaxPageRequests {
 			x.d.store.FSM.View(func(s *scheduler.State) { reply.Products = x.Products(s, q) })
 		}
 		x.Push(&api.Instruction{Do: &api.Instruction_Products{Products: reply}})
