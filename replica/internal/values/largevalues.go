@@ -27,6 +27,8 @@ type Values struct {
 	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
 	bulkBytes    int64               // size of largeValues
 	seen         seenValues
+
+	reduced reducedChunks
 }
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.

@@ -13,7 +13,9 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 		f.found[h] = false
 	}
 	f.left = len(f.found)
+	var reducing []string // tasks that get all products of a job
 	n.store.FSM.View(func(s *scheduler.State) {
+		n.reduced.forgetEnded(s)
 		for _, t := range s.Assigned(worker) {
 			if f.left == 0 {
 				break
@@ -29,6 +31,7 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 				f.inNamespaces(past, t.Namespaces(), map[string]bool{})
 			}
 		}
+		reducing = f.inProducts(s, s.Assigned(worker))
 		if f.left == 0 {
 			return
 		}
@@ -36,6 +39,11 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 		f.inEachOnce(manifests)
 		f.inNamespaces(s, namespaces, f.scanned)
 	})
+	for _, task := range reducing {
+		if f.left > 0 {
+			f.inSet(n.reduced.chunksFor(task, n.store.FSM.View))
+		}
+	}
 	return f.found
 }
 
