@@ -1,0 +1,64 @@
+package npy
+
+import (
+	"math"
+	"reflect"
+)
+
+// convert copies numbers into a slice of one of their commonTypes, until one would change. It
+// returns the number of copied elements.
+func convert(to, from reflect.Value) int {
+	for i := range from.Len() {
+		if !assign(to.Index(i), from.Index(i)) {
+			return i
+		}
+	}
+	return from.Len()
+}
+
+// assign sets a number, and reports whether it now has the value of the other one.
+func assign(to, from reflect.Value) bool {
+	switch {
+	case from.CanComplex():
+		to.SetComplex(from.Complex())
+		return true
+	case from.CanFloat():
+		return assignFloat(to, from.Float())
+	case from.CanUint():
+		return assignInteger(to, false, from.Uint())
+	case from.Int() < 0:
+		return assignInteger(to, true, -uint64(from.Int()))
+	}
+	return assignInteger(to, false, uint64(from.Int()))
+}
+
+func assignInteger(to reflect.Value, isNegative bool, magnitude uint64) bool {
+	n, f := int64(magnitude), float64(magnitude)
+	isExactFloat := f < 1<<64 && uint64(f) == magnitude
+	if isNegative {
+		n, f = -n, -f
+	}
+	switch {
+	case to.CanUint():
+		to.SetUint(magnitude)
+		return !isNegative
+	case to.CanInt():
+		to.SetInt(n)
+		return (n < 0) == isNegative
+	}
+	return isExactFloat && assignFloat(to, f)
+}
+
+func assignFloat(to reflect.Value, f float64) bool {
+	switch {
+	case to.CanFloat():
+		to.SetFloat(f)
+		return true
+	case to.CanComplex():
+		to.SetComplex(complex(f, 0))
+		return true
+	}
+	isNegative := math.Signbit(f) // so the negative zero fits no integer
+	isInteger := f == math.Trunc(f) && math.Abs(f) < 1<<64
+	return isInteger && assignInteger(to, isNegative, uint64(math.Abs(f)))
+}

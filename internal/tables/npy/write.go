@@ -1,0 +1,249 @@
+package npy
+
+import (
+	"bufio"
+	"io"
+	"reflect"
+	"slices"
+)
+
+// bufferBytes is the size of the blocks in which a Writer writes and converts its file.
+const bufferBytes = 64 << 10
+
+// File is an empty file in which a Writer builds an array.
+type File interface {
+	io.ReaderAt
+	io.WriterAt
+}
+
+// Writer builds a file from Go values: booleans or numbers, in any nesting of slices, arrays,
+// pointers and interfaces. It writes each value at once and keeps none, so the header comes last.
+// Call Set once, or Append or AppendElements for each value, and then Finish. After an error, the
+// file is useless.
+type Writer struct {
+	file File
+	out  *bufio.Writer // nil before the first element
+
+	shape []int // the first dimension grows; the first list at each deeper level decides the others
+	index []int // of the part that is being written, within the present value
+	runs  []run // all elements so far
+	start int   // the offset of the first element
+
+	// emptyElem is the type of the elements of the most deeply nested empty list. It completes
+	// the shape and gives the type if no element ever comes.
+	emptyElem  reflect.Type
+	emptyDepth int
+}
+
+// run is a number of consecutive elements of one type.
+type run struct {
+	elem  reflect.Type
+	count int64
+}
+
+func (r run) bytes() int64 { return r.count * int64(r.elem.Size()) }
+
+// NewWriter returns a Writer for a file.
+func NewWriter(file File) *Writer { return &Writer{file: file} }
+
+// Set makes a value the whole array.
+func (w *Writer) Set(v reflect.Value) error { return w.value(v, 0) }
+
+// Append adds a value as one row.
+func (w *Writer) Append(v reflect.Value) error {
+	w.grow(1)
+	return w.value(v, 1)
+}
+
+// AppendElements adds each element of a list as a row, and any other value as one row.
+func (w *Writer) AppendElements(v reflect.Value) error {
+	v = resolved(v)
+	if !isList(v.Kind()) {
+		return w.Append(v)
+	}
+	w.grow(v.Len())
+	return w.elements(v, 1)
+}
+
+func (w *Writer) grow(rows int) {
+	if len(w.shape) == 0 {
+		w.shape = []int{0}
+	}
+	w.shape[0] += rows
+}
+
+func isList(k reflect.Kind) bool { return k == reflect.Slice || k == reflect.Array }
+
+// resolved returns the value behind pointers and interfaces. It is invalid if one of them is nil.
+func resolved(v reflect.Value) reflect.Value {
+	for i := 0; i < maxDimensions && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface); i++ {
+		v = v.Elem()
+	}
+	return v
+}
+
+// place names the part that is being written.
+func (w *Writer) place() string {
+	if len(w.index) == 0 {
+		return "the value"
+	}
+	return "the element " + indexText(w.index)
+}
+
+// value writes a value that has depth dimensions around it.
+func (w *Writer) value(v reflect.Value, depth int) error {
+	switch v = resolved(v); {
+	case !v.IsValid():
+		return invalid("%s is nil, and an array has no empty cells", w.place())
+	case isList(v.Kind()):
+		if err := w.checkLength(v.Len(), depth); err != nil {
+			return err
+		}
+		return w.elements(v, depth+1)
+	case !isElement(v.Type()):
+		return w.wrongType(v.Type())
+	}
+	list := makeList(v.Type(), 1)
+	list.Index(0).Set(v)
+	return w.write(v.Type(), memoryOf(list), depth)
+}
+
+func (w *Writer) wrongType(t reflect.Type) error {
+	what := "of the type " + t.String()
+	if t.Kind() == reflect.Struct && t.Name() == "" {
+		what = "a struct"
+	}
+	return invalid("%s is %s, but an array holds only booleans or numbers; a table, such as a .parquet file, can hold it", w.place(), what)
+}
+
+// checkLength compares a list with the earlier values at its depth.
+func (w *Writer) checkLength(length, depth int) error {
+	switch {
+	case depth < len(w.shape) && length == w.shape[depth]:
+		return nil
+	case depth < len(w.shape):
+		return invalid("the lists are ragged: %s has the length %d, but earlier ones have %d", w.place(), length, w.shape[depth])
+	case len(w.runs) > 0:
+		return invalid("the lists are ragged: %s is a list, but earlier ones are not", w.place())
+	case depth == maxDimensions:
+		return invalid("the lists are nested more than %d levels deep", maxDimensions)
+	}
+	w.shape = append(w.shape, length)
+	return nil
+}
+
+// elements writes the elements of a list, which have depth dimensions around them.
+func (w *Writer) elements(list reflect.Value, depth int) error {
+	elem := list.Type().Elem()
+	switch {
+	case list.Len() == 0:
+		if depth > w.emptyDepth {
+			w.emptyElem, w.emptyDepth = elem, depth
+		}
+		return nil
+	case isFlat(elem):
+		return w.flatElements(list, depth)
+	}
+	w.index = append(w.index, 0)
+	for i := range list.Len() {
+		w.index[len(w.index)-1] = i
+		if err := w.value(list.Index(i), depth); err != nil {
+			return err
+		}
+	}
+	w.index = w.index[:len(w.index)-1]
+	return nil
+}
+
+// isFlat reports whether the values of a type lie in memory as they do in a file.
+func isFlat(t reflect.Type) bool {
+	return isElement(t) || (t.Kind() == reflect.Array && isFlat(t.Elem()))
+}
+
+// flatElements writes the memory of a list whose elements are flat.
+func (w *Writer) flatElements(list reflect.Value, depth int) error {
+	if list.Kind() == reflect.Array {
+		array := list
+		list = makeList(array.Type().Elem(), array.Len())
+		reflect.Copy(list, array)
+	}
+	defer func(levels int) { w.index = w.index[:levels] }(len(w.index))
+	w.index = append(w.index, 0) // the first element stands for all
+	elem := list.Type().Elem()
+	for ; elem.Kind() == reflect.Array; elem, depth = elem.Elem(), depth+1 {
+		if err := w.checkLength(elem.Len(), depth); err != nil {
+			return err
+		}
+		w.index = append(w.index, 0)
+	}
+	return w.write(elem, memoryOf(list), depth)
+}
+
+// write adds elements that have depth dimensions around them.
+func (w *Writer) write(elem reflect.Type, memory []byte, depth int) error {
+	if depth < len(w.shape) {
+		return invalid("the lists are ragged: %s is no list, but earlier ones are", w.place())
+	}
+	if len(w.runs) == 0 {
+		w.start = len(headerOf(elem, w.shape, 0))
+		w.out = bufio.NewWriterSize(io.NewOffsetWriter(w.file, int64(w.start)), bufferBytes)
+		w.runs = []run{{elem: elem}}
+	}
+	switch last := w.runs[len(w.runs)-1].elem; {
+	case last == elem, codeOf(last) == codeOf(elem):
+	case last.Kind() == reflect.Bool, elem.Kind() == reflect.Bool:
+		return invalid("%s is of the type %s, but earlier ones are of %s, and booleans and numbers share no array", w.place(), elem, last)
+	default:
+		w.runs = append(w.runs, run{elem: elem})
+	}
+	w.runs[len(w.runs)-1].count += int64(len(memory) / int(elem.Size()))
+	for block := range slices.Chunk(memory, bufferBytes) {
+		if _, err := w.out.Write(block); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Finish completes the file, and returns its size. If the numbers have different types, they all
+// get the first type in commonTypes that holds each of them exactly.
+func (w *Writer) Finish() (size int64, err error) {
+	var all run
+	if len(w.runs) == 0 {
+		all.elem, err = w.completeEmpty()
+	} else if err = w.out.Flush(); err == nil {
+		all, err = w.unify()
+	}
+	if err != nil {
+		return 0, err
+	}
+	header := headerOf(all.elem, w.shape, w.start)
+	_, err = w.file.WriteAt(header, 0)
+	return int64(len(header)) + all.bytes(), err
+}
+
+// completeEmpty adds the dimensions that only the type of an array without elements shows, and
+// returns the type of its elements. Where no type says more, that is float64, as in NumPy.
+func (w *Writer) completeEmpty() (reflect.Type, error) {
+	if w.emptyElem == nil {
+		w.grow(0)
+		return reflect.TypeFor[float64](), nil
+	}
+	t := w.emptyElem
+	for range maxDimensions - len(w.shape) {
+		switch t.Kind() {
+		case reflect.Interface:
+			return reflect.TypeFor[float64](), nil
+		case reflect.Slice:
+			w.shape, t = append(w.shape, 0), t.Elem()
+		case reflect.Array:
+			w.shape, t = append(w.shape, t.Len()), t.Elem()
+		case reflect.Pointer:
+			t = t.Elem()
+		}
+	}
+	if !isElement(t) {
+		return nil, invalid("the elements are of the type %s, but an array holds only booleans or numbers", t)
+	}
+	return t, nil
+}
