@@ -69,8 +69,9 @@ var groups = []place{
 	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "internal/program/numbers", "internal/program/unsent", "internal/program/schema", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "internal/run/agent/...", uses: shared("internal/run/agent/...", "internal/leaderstream")},
-	{pkg: "internal/tables/scan", tests: []string{"internal/tables/codecs"}},                                                                                                                       // package tasks links it
-	{pkg: "internal/tables/records", uses: []string{"internal/tables/scan", "internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
+	{pkg: "internal/tables/scan", tests: []string{"internal/tables/codecs"}}, // package tasks links it
+	{pkg: "internal/tables/npy"}, // package tasks links it
+	{pkg: "internal/tables/records", uses: []string{"internal/tables/scan", "internal/tables/npy", "internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/base/text/...", "internal/base/sys/atomicfile"}},
 	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/base/net/hosts", "internal/base/sys/clock", "internal/base/sys/filelock"}},
 }
@@ -111,7 +112,7 @@ var places = []place{
 	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild", "internal/leaderstream/uplink"}},
 	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/memnode", "scheduler"), tests: []string{"tasks/...", "replica"}},
-	{pkg: "tasks/...", uses: shared("tasks/...", "internal/program/unsent", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol", "internal/run/program/deploycheck", "internal/program/schema")},
+	{pkg: "tasks/...", uses: shared("tasks/...", "internal/program/unsent", "internal/tables/npy", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol", "internal/run/program/deploycheck", "internal/program/schema")},
 	{pkg: "localfarm", uses: shared("tasks", "internal/run/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
 	{pkg: "bench/internal/steps", uses: []string{"localfarm", "tasks"}},
@@ -131,7 +132,7 @@ var places = []place{
 	{pkg: front + "assist", uses: shared(front+"console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: front + "remote/...", uses: []string{front + "remote/...", front + "usage", "internal/credential", "internal/base/net/hosts", "internal/resources", "internal/resources/offer",
 		"internal/command/argv", "internal/command/batch", "internal/work/kinds", "internal/work/label", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
-	{pkg: front + "httpapi", uses: shared(front+"console", front+"view", "tasks"), tests: []string{front + "jupyter/protocol", "localfarm"}},
+	{pkg: front + "httpapi", uses: shared(front+"console", front+"view", "internal/tables/npy", "tasks"), tests: []string{front + "jupyter/protocol", "localfarm"}},
 	{pkg: front + "jupyter/...", uses: shared(front+"jupyter/...", front+"...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},
 	{pkg: front + "datafile", uses: []string{"internal/tables/...", front + "console", front + "usage", "tasks", "internal/base/text/...", "internal/base/sys/atomicfile"}},
 	{pkg: front + "...", uses: shared(front+"console", "tasks")},

@@ -42,6 +42,8 @@ func FormatOf(path string) Format {
 		return XLSX
 	case ".parquet", ".parq", ".pq":
 		return Parquet
+	case ".npy":
+		return NPY
 	}
 	return Auto
 }

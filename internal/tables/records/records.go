@@ -45,11 +45,14 @@ const (
 	// These formats are read through ReaderOptions.Sources.
 	XLSX    Format = "xlsx"
 	Parquet Format = "parquet"
+
+	// NPY is an array of NumPy. It has no records, so only package npy reads it.
+	NPY Format = "npy"
 )
 
 // Formats lists the names of the formats that a user can choose.
 func Formats() []string {
-	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text), string(XLSX), string(Parquet)}
+	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text), string(XLSX), string(Parquet), string(NPY)}
 }
 
 // ReaderOptions describe a file. With the zero value, everything is detected.
@@ -219,6 +222,9 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	format := sourceFormat(raw, r.name, o)
 	if o.Sheet != "" && format != XLSX {
 		return nil, errors.New("is not a workbook, so it has no sheets: remove --sheet")
+	}
+	if format == NPY {
+		return nil, errArray
 	}
 	if format != Auto {
 		return r.openSource(raw, file, format, o)

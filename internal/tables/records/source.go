@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/tables/npy"
 	"farm/internal/tables/scan"
 )
 
@@ -108,7 +109,7 @@ const (
 // sourceFormat returns the format of a file that needs a Source, or Auto for text.
 func sourceFormat(raw *bufio.Reader, path string, o *ReaderOptions) Format {
 	switch format := cmp.Or(o.Format, FormatOf(path)); {
-	case format == XLSX, format == Parquet:
+	case format == XLSX, format == Parquet, format == NPY:
 		// Earlier releases wrote JSON Lines under these names.
 		if first, err := raw.Peek(1); o.Format == Auto && err == nil && strings.IndexByte(`{["-0123456789tfn`, first[0]) >= 0 {
 			return Auto
@@ -120,6 +121,8 @@ func sourceFormat(raw *bufio.Reader, path string, o *ReaderOptions) Format {
 		return XLSX
 	case scan.Begins(raw, parquetSignature):
 		return Parquet
+	case scan.Begins(raw, npy.Signature):
+		return NPY
 	}
 	return Auto
 }
