@@ -59,7 +59,11 @@ func (p *Package) build(ctx context.Context, arch string, linked linkedTypes) (E
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d %t", p.dir, arch, p.tags, linked, p.runtime == runtimesrc.Released))
 	e, out := Executable{Arch: arch}, filepath.Join(temp, "program")
 	e.File, e.Size, err = p.cache.update(p.cache.path(executablePrefix, key[:]), out, func() error {
-		_, err := p.run(ctx, invocation{verb: "build", arch: arch, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)})
+		in := invocation{verb: "build", arch: arch, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)}
+		if last, err := os.Stat(out); err == nil && last.Size() <= maxLazyBytes {
+			in.env = lazyCollection()
+		}
+		_, err := p.run(ctx, in)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}

@@ -284,7 +284,7 @@ func (p *Package) find(ctx context.Context, arch string, patterns ...string) ([]
 			empty[filepath.Join(dir, e.Name())] = []byte("package farm\n")
 		}
 	}
-	return p.listWith(ctx, invocation{arch: arch, generated: empty, args: append([]string{"-find"}, patterns...)})
+	return p.listWith(ctx, invocation{arch: arch, env: lazyCollection(), generated: empty, args: append([]string{"-find"}, patterns...)})
 }
 
 func (p *Package) listWith(ctx context.Context, in invocation) ([]listed, error) {

@@ -51,7 +51,7 @@ func write() error {
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		f, err := w.Create(name)
+		f, err := w.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store}) // each build of a program reads all files
 		if err != nil {
 			return err
 		}
