@@ -93,6 +93,9 @@ func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 	return gotypes.ToGo(data, index, v, opt)
 }
 
+// Numbers returns a root as a Go value whose types have no names, or a *MismatchError if it has more than numbers in lists.
+func Numbers(unit []byte, index int) (reflect.Value, error) { return gotypes.Numbers(unit, index) }
+
 // IsVersionOf reports whether the type of a unit is another version of the type of the sample.
 func IsVersionOf(sample, unit []byte) (is bool) { return gotypes.IsVersionOf(sample, unit) }
 

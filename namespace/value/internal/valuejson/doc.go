@@ -1,7 +1,8 @@
 // Package valuejson converts between the units of package codec and JSON. It works from the descriptions of types in the
 // bytes, so a node can show and set a variable without the user's code.
 //
-// [Marshal] writes a value as encoding/json does, and [Export] writes it for a data file. [View] returns a shortened form for
+// [Marshal] writes a value as encoding/json does, [Export] writes it for a data file, and [Rows] writes many values for one table.
+// [View] returns a shortened form for
 // people, and [Display] adds the parts that JSON omits. [FromJSON], [InferJSON] and [DecodeJSON] read JSON. Package gotypes
 // converts single parts of a value with a [Writer], a [Tree] and a [Builder].
 //

@@ -114,6 +114,7 @@ type exporter struct {
 	interfaces  int          // number of interfaces around the current value
 	types       map[int]*exportedType
 	own, ofCell lossList
+	rows        *rowWriter // nil unless the output is for Rows
 
 	needsJSONMethod, needsError bool
 }
@@ -302,6 +303,9 @@ func (w *Writer) fieldAt(t int, path []int) (f codec.FieldDesc) {
 // and reports true if Export has a form of its own for it.
 func (w *Writer) exportValue(t int, addressable bool) bool {
 	e, d := w.export, &w.Descs[t]
+	if e.rows != nil && w.rowValue(t) {
+		return true
+	}
 	if d.Kind == codec.String || isBuilder(d) {
 		begin := w.Offset
 		if !utf8.Valid(w.Bytes(w.Count(1))) {
@@ -355,7 +359,9 @@ func (w *Writer) exportField(t int, f jsonFieldInfo, addressable bool) bool {
 	e := w.export
 	column, isRenamed := w.exportedType(t).columns[f.Name]
 	e.at(exportStep{kind: codec.Struct, name: cmp.Or(column, f.Name)})
-	if e.interfaces == 0 {
+	if e.rows != nil {
+		f.OmitEmpty, f.OmitZero, f.Quoted = false, false, false
+	} else if e.interfaces == 0 {
 		return w.field(&f, addressable)
 	}
 	if isRenamed {
@@ -396,6 +402,8 @@ func (w *Writer) needMethod(typeName, method string) {
 	switch e := w.export; {
 	case e == nil:
 		panic(&codec.MethodError{Type: typeName, Method: method})
+	case e.rows != nil: // no cell will write it
+		e.lose(LostContent, "")
 	case method == "Error":
 		e.needsError = true
 		e.own.add(Loss{LostContent, e.place("")})

@@ -309,6 +309,10 @@ func (w *Writer) function() {
 
 // list writes n consecutive values of type t as an array.
 func (w *Writer) list(t, n int, addressable bool) {
+	if w.takesRows() {
+		w.rowList(t, n)
+		return
+	}
 	w.enter()
 	w.put("[")
 	for i := range n {
@@ -554,7 +558,8 @@ func (w *Writer) slice(d *codec.TypeDesc, r codec.Reference) {
 
 // elements writes the elements of a slice.
 func (w *Writer) elements(t, n int) {
-	if w.Descs[t].Kind == codec.Uint8 && !w.hasMethod(t, true, "MarshalJSON") && !w.hasMethod(t, true, "MarshalText") {
+	isBytes := w.Descs[t].Kind == codec.Uint8 && !w.hasMethod(t, true, "MarshalJSON") && !w.hasMethod(t, true, "MarshalText")
+	if isBytes && !w.takesRows() {
 		w.put(`"`)
 		w.out = base64.StdEncoding.AppendEncode(codec.GrowBuffer(w.out, base64.StdEncoding.EncodedLen(n)), w.Bytes(n))
 		w.put(`"`)
@@ -997,6 +1002,10 @@ func (w *Writer) typeName(t int) string {
 
 // opaque writes a value of a standard library type that has its own encoding.
 func (w *Writer) opaque(d *codec.TypeDesc) {
+	if w.export != nil && w.export.rows != nil && isTime(d) {
+		w.rowTime()
+		return
+	}
 	shown, err := codec.PlanOfReflect(codec.StdTypes[d.Pkg+"."+d.Name]).Encoding.ToJSON(w.Bytes(w.Count(1)))
 	if err != nil {
 		w.Fail("%s.%s: %v", d.Pkg, d.Name, err)

@@ -48,7 +48,7 @@ func (r *run) save(s step) error {
 	if err != nil {
 		return err
 	}
-	if lacking := describeLosses(exported.Losses, dataLosses); len(lacking) > 0 && !s.options.lossy {
+	if lacking := value.DataLosses(exported.Losses); len(lacking) > 0 && !s.options.lossy {
 		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
 			path, name, strings.Join(lacking, "\n"))
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"go/types"
 	"slices"
-	"strings"
 
 	"farm/internal/tables/records"
 	"farm/namespace"
@@ -76,55 +75,13 @@ func (s *scope) hasText(path, name string) bool {
 	return false
 }
 
-// lossFormat is the note about a kind of loss. The verb stands for the places.
-type lossFormat struct {
-	kind   value.LossKind
-	format string
-}
-
-// dataLosses are the kinds in which the file lacks data, so that %save needs --lossy.
-var dataLosses = []lossFormat{
-	{value.LostPrivate, "the file lacks %s, which is not exported; copy the data into an exported field, or give the field the tag `json:\"-\"`"},
-	{value.LostSameName, "the file lacks fields with the name %s, because several have that name; " +
-		"copy the values into a struct that has a field with a name of its own for each, or give the fields different json tags"},
-	{value.LostEmbedded, "the file lacks %s, because of an embedded value such as a time; give the embedded field a name"},
-	{value.LostContent, "the file has {} for values of %s; convert them to texts or lists first"},
-	{value.LostBytes, "texts in %s are not valid UTF-8, and the file has U+FFFD for the invalid bytes; use []byte, or convert the texts"},
-	{value.LostKey, "several keys of a map have the same text in %s, so the file or its readers keep only one of their values"},
-}
-
-// otherForms are the kinds in which the file has all data, but in another form than the notebook shows.
-var otherForms = []lossFormat{
-	{value.LostText, "the file has the values of %s, and not the texts of their methods String or Error; use a string field for the text"},
-	{value.LostDuration, "the durations in %s are numbers of nanoseconds"},
-}
-
-// describeLosses returns a note for each of the given kinds that occurs.
-func describeLosses(losses []value.Loss, formats []lossFormat) (notes []string) {
-	for _, f := range formats {
-		if places := placesOf(losses, f.kind); places != nil {
-			notes = append(notes, fmt.Sprintf(f.format, strings.Join(places, ", ")))
-		}
-	}
-	return notes
-}
-
-func placesOf(losses []value.Loss, kind value.LossKind) (places []string) {
-	for _, loss := range losses {
-		if loss.Kind == kind {
-			places = append(places, loss.Place)
-		}
-	}
-	return places
-}
-
 // lossNotes describes the losses of a file, and the zeros of its table.
 func lossNotes(losses []value.Loss, zeros *records.Zeros) []string {
-	for _, column := range placesOf(losses, value.LostOmission) {
+	for _, column := range value.PlacesOf(losses, value.LostOmission) {
 		zeros.MarkFilled(column)
 	}
-	for _, column := range placesOf(losses, value.LostZero) {
+	for _, column := range value.PlacesOf(losses, value.LostZero) {
 		zeros.MarkUnknown(column)
 	}
-	return slices.Concat(describeLosses(losses, dataLosses), describeLosses(losses, otherForms), zeros.Notes())
+	return slices.Concat(value.DataLosses(losses), value.OtherForms(losses), zeros.Notes())
 }
