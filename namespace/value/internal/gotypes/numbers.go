@@ -9,12 +9,15 @@ import (
 )
 
 // Numbers returns a root as a Go value whose types have no names. It returns a *codec.MismatchError unless the type of the
-// root consists of booleans and numbers in slices, arrays, pointers and interfaces.
+// root consists of booleans and numbers in slices, arrays, pointers and interfaces. A matrix of gonum gives its rows.
 func Numbers(unit []byte, index int) (v reflect.Value, err error) {
 	defer codec.RecoverError(&err)
 	descs, roots := (&codec.Reader{Data: unit}).ReadHeader()
 	if index < 0 || index >= len(roots) {
 		return v, &codec.CorruptError{Reason: fmt.Sprintf("root %d of %d", index, len(roots))}
+	}
+	if rows := valuejson.Matrix(unit, index, maxSentBytes); rows != nil {
+		return reflect.ValueOf(rows), nil
 	}
 	rt := numbersType(descs, roots[index], 0)
 	if rt == nil {

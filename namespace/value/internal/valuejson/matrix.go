@@ -6,7 +6,7 @@ import (
 	"farm/namespace/value/internal/codec"
 )
 
-// This file reads the matrices of gonum from their fields, for Display.
+// This file reads the matrices of gonum from their fields, for Display and Matrix.
 
 const matrixPackage = "gonum.org/v1/gonum/mat"
 
@@ -127,12 +127,17 @@ func (m *matrix) index(i, j int) (int, bool) {
 	return i*m.stride + j, true
 }
 
+// size returns the numbers of rows and columns after a transposition.
+func (m *matrix) size() (rows, cols int) {
+	if m.transposed {
+		return m.cols, m.rows
+	}
+	return m.rows, m.cols
+}
+
 // matrix writes a list of rows, or a list of numbers for a vector.
 func (w *Writer) matrix(m *matrix) {
-	rows, cols := m.rows, m.cols
-	if m.transposed {
-		rows, cols = cols, rows
-	}
+	rows, cols := m.size()
 	w.sequence(rows, func(i int) {
 		if m.form == formVector && !m.transposed {
 			w.element(m, i, 0)
@@ -157,19 +162,26 @@ func (w *Writer) sequence(n int, write func(i int)) {
 	w.put("]")
 }
 
-func (w *Writer) element(m *matrix, i, j int) {
+// seekMatrixElement moves to an element. It reports false for a zero that is not stored.
+func (w *Writer) seekMatrixElement(m *matrix, i, j int) bool {
 	at, stored := m.index(i, j)
 	if !stored {
-		w.put("0")
-		return
+		return false
 	}
 	w.Offset = m.offset + at*m.elem.MinSize
 	if at < 0 || at >= m.n || w.Offset > len(w.Data) {
 		w.Fail("element %d of a matrix with %d", at, m.n)
 	}
-	if m.elem.Kind == codec.Complex128 {
+	return true
+}
+
+func (w *Writer) element(m *matrix, i, j int) {
+	switch {
+	case !w.seekMatrixElement(m, i, j):
+		w.put("0")
+	case m.elem.Kind == codec.Complex128:
 		w.complex(m.elem)
-	} else {
+	default:
 		w.basic(m.elem)
 	}
 }
