@@ -279,6 +279,17 @@ func TestPagesOnAFarm(t *testing.T) {
 	})
 }
 
+// The guide on arrays compares its simulation with the same one in NumPy.
+func TestGuideOnArrays(t *testing.T) {
+	tier.Nightly(t)
+	tier.Need(t, "NumPy and matplotlib", exec.Command("python3", "-c", "import numpy, matplotlib").Run())
+	bin := t.TempDir()
+	if _, err := localfarm.Build(bin); err != nil {
+		t.Fatal(err)
+	}
+	runPage(t, "../docs/arrays.md", bin)
+}
+
 // pages returns all pages of the project.
 func pages(t *testing.T) []string {
 	t.Helper()

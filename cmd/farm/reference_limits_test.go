@@ -207,6 +207,7 @@ var limitTables = []struct {
 		{"large reports that a worker holds until the leader answers", "worker.DefaultUnsettledBytes", "bytes"},
 		{"JSON of a variable", "namespace/value.DefaultMaxJSON", "bytes"},
 		{"JSON for `farm set`", "tasks.MaxSetBytes", "bytes"},
+		{"array of `farm scatter` in memory", "tasks.MaxArrayBytes", "bytes"},
 		{"replaced values that one version keeps, without values in chunks", "scheduler.MaxUndoBytes", "bytes"},
 		{"replaced values in chunks that all versions keep", "scheduler.MaxPastBytes", "bytes"},
 		{"causes of a [slow step](slow.md) that one attempt records", "internal/wire/changes.MaxWholes", "number"},
