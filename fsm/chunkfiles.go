@@ -148,7 +148,7 @@ func (t *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile
 			r.Byte() // the format
 			h, ok := overlay.HashInKey(string(k))
 			size := r.Uint()
-			if !ok || r.Done() != nil || size > chunk.MaxBytes {
+			if !ok || r.Done() != nil || size > chunk.MaxLongBytes {
 				return badSnapshot("record %q describes no chunk", k)
 			}
 			page = append(page, chunkFile{h, size})

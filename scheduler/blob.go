@@ -35,9 +35,9 @@ func (b *blobStore) upload(u *Upload, workers *workerList, now int64, level uint
 	if u.size() == 0 && level >= StatedKinds {
 		return b.chunks.renew(u.Hash, now)
 	}
-	most := uploadLimitsAt(level).uploaderBytes
-	if level >= StatedKinds && b.chunks.uploaders[u.Owner]+chunk.MaxBytes > most && workers.get(u.Owner) != nil {
-		b.chunks.endOldestLeases(u.Owner, most)
+	limit := uploadLimitsAt(level)
+	if level >= StatedKinds && b.chunks.uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes && workers.get(u.Owner) != nil {
+		b.chunks.endOldestLeases(u.Owner, limit.uploaderBytes)
 	}
 	return b.chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
 }
@@ -51,7 +51,7 @@ func (b *blobStore) limitsFor(owner string, workers *workerList, level uint64) u
 		return w != nil && w.Assigned() > 0 && !w.Silent()
 	}
 	limit := uploadLimitsAt(level)
-	if level < StatedKinds || b.chunks.leasedBytes+chunk.MaxBytes <= limit.bytes || !busy(owner) {
+	if level < StatedKinds || b.chunks.leasedBytes+limit.chunkBytes <= limit.bytes || !busy(owner) {
 		return limit
 	}
 	own := b.chunks.uploaders[owner]

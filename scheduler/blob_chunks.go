@@ -59,13 +59,18 @@ const (
 type uploadLimits struct {
 	chunks               int
 	bytes, uploaderBytes uint64
+	chunkBytes           uint64 // of one chunk
 }
 
 func uploadLimitsAt(level uint64) uploadLimits {
+	limit := uploadLimits{chunks: MaxUploads, bytes: MaxUploadBytes, uploaderBytes: MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
 	if level >= LargeFiles {
-		return uploadLimits{maxLargeUploads, maxLargeUploadBytes, maxLargeUploaderBytes}
+		limit.chunks, limit.bytes, limit.uploaderBytes = maxLargeUploads, maxLargeUploadBytes, maxLargeUploaderBytes
 	}
-	return uploadLimits{MaxUploads, MaxUploadBytes, MaxUploaderBytes}
+	if level >= longChunks {
+		limit.chunkBytes = chunk.MaxLongBytes
+	}
+	return limit
 }
 
 // chunkStore holds the chunks of large values. The record of a large item is a manifest, which
@@ -191,8 +196,8 @@ func (c *chunkStore) upload(u *Upload, now int64, limit uploadLimits) Result {
 		return refuse(Invalid, "%q is not a valid name of an uploader", u.Owner)
 	case u.size() == 0:
 		return refuse(Invalid, "a chunk is empty")
-	case u.size() > chunk.MaxBytes:
-		return refuse(Limit, "a chunk has %d bytes, the limit is %d", u.size(), chunk.MaxBytes)
+	case u.size() > limit.chunkBytes:
+		return refuse(Limit, "a chunk has %d bytes, the limit is %d", u.size(), limit.chunkBytes)
 	}
 	if _, there := c.count(u.Hash); there {
 		return c.renew(u.Hash, now)

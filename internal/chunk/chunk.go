@@ -9,13 +9,14 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"farm/internal/wire"
 )
 
-// Sizes of chunks, in bytes. The content determines the end of a chunk: on average 128 KiB
-// after MinBytes. The last chunk of a value can be shorter than MinBytes.
+// Sizes of the chunks of Cut, in bytes. The content determines the end of a chunk: on average 128 KiB
+// after MinBytes. The last chunk of a value can be shorter than MinBytes. Variables can have other sizes, see Cutting.
 const (
 	MinBytes = 128 << 10
 	MaxBytes = 512 << 10
@@ -28,7 +29,7 @@ const (
 	coarseMinBytes = 384 << 10
 )
 
-// MostChunks returns the greatest number of chunks that a value of a size can have.
+// MostChunks returns the greatest number of chunks that Cut gives a value of a size.
 func MostChunks(size uint64) uint64 {
 	fine := min(size, FineBytes)
 	return fine/MinBytes + (size-fine)/coarseMinBytes + 1
@@ -73,10 +74,13 @@ func Split(value []byte) (Manifest, []Chunk) {
 }
 
 // Cut returns the bytes of the chunks of a value.
-func Cut(value []byte) func(yield func([]byte) bool) {
+func Cut(value []byte) iter.Seq[[]byte] { return cutBy(value, ruleAt) }
+
+// cutBy cuts a value. ruleAt returns the rule for the chunk that begins at an offset.
+func cutBy(value []byte, ruleAt func(offset uint64) rule) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := value; len(rest) > 0; {
-			n := chunkLength(rest, uint64(len(value)-len(rest)))
+			n := ruleAt(uint64(len(value) - len(rest))).length(rest)
 			if !yield(rest[:n:n]) {
 				return
 			}
@@ -123,27 +127,33 @@ func SelectChunked(sizes []int, whole uint64) []bool {
 	return in
 }
 
-// A chunk ends where a rolling hash over the last windowBytes is below one of these numbers.
-const (
-	windowBytes = 64
-	fineEnd     = 1 << 47
-	coarseEnd   = 1 << 49
-)
+// windowBytes is the number of bytes on which the rolling hash depends.
+const windowBytes = 64
 
-// chunkLength returns the length of the first chunk of b, which begins at an offset in its value.
-func chunkLength(b []byte, offset uint64) int {
-	least, below := MinBytes, uint64(fineEnd)
+// rule determines the length of a chunk. The chunk ends after least bytes as soon as the rolling hash is below a number.
+type rule struct {
+	least, most int
+	below       uint64
+}
+
+// ruleAt returns the rule of Cut for a chunk that begins at an offset in its value.
+func ruleAt(offset uint64) rule {
 	if offset >= FineBytes {
-		least, below = coarseMinBytes, coarseEnd
+		return rule{least: coarseMinBytes, most: MaxBytes, below: 1 << 49}
 	}
-	if len(b) <= least {
+	return rule{least: MinBytes, most: MaxBytes, below: 1 << 47}
+}
+
+// length returns the length of the first chunk of b.
+func (r rule) length(b []byte) int {
+	if len(b) <= r.least {
 		return len(b)
 	}
 	var sum uint64
-	for _, c := range b[least-windowBytes : least] {
+	for _, c := range b[r.least-windowBytes : r.least] {
 		sum = sum<<1 + gear[c]
 	}
-	return least + findEnd(b[least:min(len(b), MaxBytes)], sum, below)
+	return r.least + findEnd(b[r.least:min(len(b), r.most)], sum, r.below)
 }
 
 // findEnd continues the rolling hash until it is below a number, and returns how many bytes it has added.

@@ -35,7 +35,7 @@ func (c *Cutter) Finish() error {
 }
 
 func (c *Cutter) cut() error {
-	n := chunkLength(c.rest, c.offset)
+	n := ruleAt(c.offset).length(c.rest)
 	c.offset += uint64(n)
 	err := c.emit(c.rest[:n:n])
 	c.rest = c.rest[:copy(c.rest, c.rest[n:])]

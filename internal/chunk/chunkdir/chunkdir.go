@@ -208,7 +208,7 @@ func readFile(path string) (c chunk.Chunk, err error) {
 	if err != nil {
 		return c, err
 	}
-	c.Bytes = make([]byte, min(info.Size(), chunk.MaxBytes+1))
+	c.Bytes = make([]byte, min(info.Size(), chunk.MaxLongBytes+1))
 	if _, err := io.ReadFull(f, c.Bytes); err != nil {
 		return c, fmt.Errorf("%s: %w", path, err)
 	}

@@ -61,6 +61,14 @@ func Split(value []byte) (chunk.Manifest, []chunk.Chunk) {
 	return describe(chunk.Cut(value), nil)
 }
 
+// SplitVariable is like Split for the item of a variable.
+func SplitVariable(item []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
+	return describe(c.Cut(item), nil)
+}
+
+// HashAll returns a chunk for each piece, and hashes them on all processors.
+func HashAll(pieces [][]byte) []chunk.Chunk { return hashAll(slices.Values(pieces), nil) }
+
 // describe returns the manifest and the chunks for the pieces of a value.
 func describe(pieces func(yield func([]byte) bool), known Known) (m chunk.Manifest, chunks []chunk.Chunk) {
 	chunks = hashAll(pieces, known)

@@ -121,9 +121,10 @@ type Conn struct {
 	movedTerm     uint64        // Raft term in which the client last moved to the leader
 	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
 
-	hasFloor   bool  // a node has stated a level of at least feature.Floor
-	asksLeader bool  // followLeaderLevel has started
-	refusal    error // ends the calls that would be held back, or nil
+	level      uint64 // the highest that a node has stated
+	hasFloor   bool   // a node has stated a level of at least feature.Floor
+	asksLeader bool   // followLeaderLevel has started
+	refusal    error  // ends the calls that would be held back, or nil
 
 	successor credential.Successor
 	slowDials int // see connectLimit

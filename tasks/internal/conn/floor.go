@@ -2,6 +2,7 @@ package conn
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -45,6 +46,7 @@ func (c *Conn) holdsBack(cl *Call) bool { return !c.hasFloor && cl.msg.GetStatus
 // noteLevel records the level that any node has stated, or 0 if a node has refused the question. The
 // caller must hold mu.
 func (c *Conn) noteLevel(level uint64) {
+	c.level = max(c.level, level)
 	switch {
 	case c.hasFloor || c.closed:
 	case level >= feature.Floor:
@@ -53,6 +55,14 @@ func (c *Conn) noteLevel(level uint64) {
 		c.asksLeader = true
 		c.stopped.Go(c.followLeaderLevel)
 	}
+}
+
+// Level returns the highest feature level that a node has stated. The farm may have risen since. Level waits like Current.
+func (c *Conn) Level(ctx context.Context) (uint64, error) {
+	_, err := c.Current(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.level, err
 }
 
 // releaseCalls sends the calls that were held back, in their order. The caller must hold mu.

@@ -1,0 +1,68 @@
+package chunk
+
+import "iter"
+
+// Cutting is a way to cut the item of a variable. Readers take chunks of any size, so they need not know it.
+//
+// Each chunk costs a file, a sync and some links, so a new variable should have few. Each change stores the chunks that it
+// touches, so a variable that changes in small steps should have short ones. Long gives a new variable long chunks, and a
+// worker divides a chunk when a small change first touches it.
+//
+// Other values always get the chunks of Cut. Their manifests identify them, for example when a job reuses results.
+type Cutting uint8
+
+const (
+	// Short gives the chunks of Cut.
+	Short Cutting = iota
+	// Long gives chunks of up to MaxLongBytes after a short first one.
+	Long
+)
+
+// LongLevel is the feature level from which a farm accepts the chunks of Long.
+const LongLevel = 12
+
+// Sizes of the chunks of Long, in bytes. The content determines their ends.
+const (
+	// The first chunk of a variable passes through the log, and is rewritten whenever a length at the start of the item
+	// changes. It ends on average 4 KiB after MinFirstBytes.
+	MinFirstBytes = 64 << 10
+	MaxFirstBytes = 96 << 10
+
+	// The other chunks end on average 256 KiB after minLongBytes.
+	minLongBytes = 1 << 20
+	MaxLongBytes = 2 << 20
+)
+
+var (
+	firstRule = rule{least: MinFirstBytes, most: MaxFirstBytes, below: 1 << 52}
+	longRule  = rule{least: minLongBytes, most: MaxLongBytes, below: 1 << 46}
+)
+
+// CuttingAt returns the cutting for a farm with the given feature level.
+func CuttingAt(level uint64) Cutting {
+	if level < LongLevel {
+		return Short
+	}
+	return Long
+}
+
+// MaxBytes returns the size of the longest chunk.
+func (c Cutting) MaxBytes() int {
+	if c == Short {
+		return MaxBytes
+	}
+	return MaxLongBytes
+}
+
+// Cut returns the bytes of the chunks of a variable's item.
+func (c Cutting) Cut(item []byte) iter.Seq[[]byte] {
+	if c == Short {
+		return Cut(item)
+	}
+	return cutBy(item, func(offset uint64) rule {
+		if offset == 0 {
+			return firstRule
+		}
+		return longRule
+	})
+}
