@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216, 0}
+	return file_farm_proto_rawDescGZIP(), []int{217, 0}
 }
 
 type Calls struct {
@@ -5677,8 +5677,10 @@ type SetKey struct {
 	Lenient       bool   `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
 	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty
 	// The change waits until this Commit with rendezvous has succeeded. The answer is its task, as soon as the farm has that.
-	Rendezvous    string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
-	Name          string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
+	Rendezvous string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
+	Name       string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
+	// From feature level 12, instead of json and parts: the client makes the stored item of a large value itself.
+	Prepared      *PreparedItem `protobuf:"bytes,165,opt,name=prepared,proto3" json:"prepared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5818,6 +5820,75 @@ func (x *SetKey) GetName() string {
 	return ""
 }
 
+func (x *SetKey) GetPrepared() *PreparedItem {
+	if x != nil {
+		return x.Prepared
+	}
+	return nil
+}
+
+// PreparedItem is the item of a variable, made for a form of package namespace/form. If the item is missing, or the
+// variable needs another form, nothing changes, and the answer is a Variable whose unit is the right form.
+type PreparedItem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Types         []byte                 `protobuf:"bytes,1,opt,name=types,proto3" json:"types,omitempty"` // for a Go value with its declaration: the beginning of its unit, which describes its types
+	Form          []byte                 `protobuf:"bytes,2,opt,name=form,proto3" json:"form,omitempty"`
+	Item          *Manifest              `protobuf:"bytes,3,opt,name=item,proto3" json:"item,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreparedItem) Reset() {
+	*x = PreparedItem{}
+	mi := &file_farm_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreparedItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreparedItem) ProtoMessage() {}
+
+func (x *PreparedItem) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreparedItem.ProtoReflect.Descriptor instead.
+func (*PreparedItem) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *PreparedItem) GetTypes() []byte {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
+func (x *PreparedItem) GetForm() []byte {
+	if x != nil {
+		return x.Form
+	}
+	return nil
+}
+
+func (x *PreparedItem) GetItem() *Manifest {
+	if x != nil {
+		return x.Item
+	}
+	return nil
+}
+
 type DeleteKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5830,7 +5901,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5913,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5926,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5897,7 +5968,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5909,7 +5980,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5922,7 +5993,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5960,7 +6031,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5972,7 +6043,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5985,7 +6056,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -6041,7 +6112,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6053,7 +6124,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6066,7 +6137,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -6100,7 +6171,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6183,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6196,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -6157,7 +6228,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6169,7 +6240,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6182,7 +6253,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -6233,7 +6304,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6245,7 +6316,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6258,7 +6329,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -6298,7 +6369,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6310,7 +6381,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6323,7 +6394,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -6375,7 +6446,7 @@ type RestoredTimer struct {
 
 func (x *RestoredTimer) Reset() {
 	*x = RestoredTimer{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6458,7 @@ func (x *RestoredTimer) String() string {
 func (*RestoredTimer) ProtoMessage() {}
 
 func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6471,7 @@ func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredTimer.ProtoReflect.Descriptor instead.
 func (*RestoredTimer) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RestoredTimer) GetTask() *Submit {
@@ -6451,7 +6522,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6534,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6547,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -6518,7 +6589,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6601,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6614,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -6575,7 +6646,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6587,7 +6658,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6600,7 +6671,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Finding) GetCode() string {
@@ -6656,7 +6727,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6668,7 +6739,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6681,7 +6752,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6741,7 +6812,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6753,7 +6824,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6766,7 +6837,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6930,7 +7001,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6942,7 +7013,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6955,7 +7026,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -7005,7 +7076,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7017,7 +7088,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7030,7 +7101,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FileID) GetPath() string {
@@ -7065,7 +7136,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7077,7 +7148,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7090,7 +7161,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SealJob) GetId() string {
@@ -7125,7 +7196,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7137,7 +7208,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7150,7 +7221,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetJob) GetId() string {
@@ -7193,7 +7264,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7205,7 +7276,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7218,7 +7289,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LimitJob) GetId() string {
@@ -7274,7 +7345,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7286,7 +7357,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7299,7 +7370,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CancelJob) GetId() string {
@@ -7328,7 +7399,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7340,7 +7411,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7353,7 +7424,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7388,7 +7459,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7400,7 +7471,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7413,7 +7484,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7477,7 +7548,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7489,7 +7560,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7502,7 +7573,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7538,7 +7609,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7550,7 +7621,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7563,7 +7634,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7592,7 +7663,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7604,7 +7675,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7617,7 +7688,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7651,7 +7722,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7663,7 +7734,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7676,7 +7747,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7704,7 +7775,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7716,7 +7787,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7729,7 +7800,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7757,7 +7828,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7769,7 +7840,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7782,7 +7853,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7899,7 +7970,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7911,7 +7982,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7924,7 +7995,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Task) GetId() string {
@@ -8536,7 +8607,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8548,7 +8619,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8561,7 +8632,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8619,7 +8690,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8631,7 +8702,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8644,7 +8715,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8717,7 +8788,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8729,7 +8800,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8742,7 +8813,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8954,7 +9025,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8966,7 +9037,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8979,7 +9050,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -9021,7 +9092,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9033,7 +9104,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9046,7 +9117,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -9074,7 +9145,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9086,7 +9157,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9099,7 +9170,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -9137,7 +9208,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9149,7 +9220,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9162,7 +9233,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Failure) GetTask() string {
@@ -9223,7 +9294,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9235,7 +9306,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9248,7 +9319,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -9304,7 +9375,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9316,7 +9387,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9329,7 +9400,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -9369,7 +9440,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9381,7 +9452,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9394,7 +9465,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9485,7 +9556,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9497,7 +9568,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9510,7 +9581,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9545,7 +9616,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9557,7 +9628,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9570,7 +9641,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9646,7 +9717,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9658,7 +9729,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9671,7 +9742,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9691,7 +9762,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9703,7 +9774,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9716,7 +9787,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9747,7 +9818,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9759,7 +9830,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9772,7 +9843,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9825,7 +9896,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9837,7 +9908,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9850,7 +9921,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 type Overview struct {
@@ -9880,7 +9951,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9892,7 +9963,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9905,7 +9976,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -10055,7 +10126,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10067,7 +10138,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10080,7 +10151,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -10188,7 +10259,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10200,7 +10271,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10213,7 +10284,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -10275,7 +10346,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10287,7 +10358,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10300,7 +10371,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -10381,7 +10452,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10393,7 +10464,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10406,7 +10477,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10463,7 +10534,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10475,7 +10546,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10488,7 +10559,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10540,7 +10611,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10552,7 +10623,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10565,7 +10636,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10668,7 +10739,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10680,7 +10751,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10693,7 +10764,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10715,7 +10786,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10727,7 +10798,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10740,7 +10811,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10780,7 +10851,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10792,7 +10863,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10805,7 +10876,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10824,7 +10895,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10836,7 +10907,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10849,7 +10920,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10871,7 +10942,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10883,7 +10954,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10896,7 +10967,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10938,7 +11009,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10950,7 +11021,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10963,7 +11034,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ItemChange) GetName() string {
@@ -11005,7 +11076,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11017,7 +11088,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11030,7 +11101,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -11087,7 +11158,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11099,7 +11170,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11112,7 +11183,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -11181,7 +11252,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11193,7 +11264,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11206,7 +11277,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -11246,7 +11317,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11258,7 +11329,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11271,7 +11342,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Namespace) GetName() string {
@@ -11392,7 +11463,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11404,7 +11475,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11417,7 +11488,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11462,7 +11533,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11474,7 +11545,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11487,7 +11558,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11548,7 +11619,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11560,7 +11631,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11573,7 +11644,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11635,7 +11706,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11647,7 +11718,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11660,7 +11731,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -11745,7 +11816,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11757,7 +11828,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11770,7 +11841,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11812,7 +11883,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11824,7 +11895,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11837,7 +11908,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Declaration) GetName() string {
@@ -11926,7 +11997,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11938,7 +12009,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11951,7 +12022,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Job) GetId() string {
@@ -12339,7 +12410,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12351,7 +12422,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12364,7 +12435,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12423,7 +12494,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12435,7 +12506,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12448,7 +12519,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12552,7 +12623,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12564,7 +12635,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12577,7 +12648,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12646,7 +12717,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12658,7 +12729,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12671,7 +12742,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -12691,7 +12762,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +12774,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12716,7 +12787,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -12763,7 +12834,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12775,7 +12846,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12788,7 +12859,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Status) GetLeader() string {
@@ -12951,7 +13022,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12963,7 +13034,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12976,7 +13047,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -13017,7 +13088,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13029,7 +13100,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13042,7 +13113,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -13071,7 +13142,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13083,7 +13154,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13096,7 +13167,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -13135,7 +13206,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13147,7 +13218,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13160,7 +13231,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Problem) GetKind() string {
@@ -13217,7 +13288,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13229,7 +13300,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13242,7 +13313,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -13283,7 +13354,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13295,7 +13366,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13308,7 +13379,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -13327,7 +13398,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13339,7 +13410,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13352,7 +13423,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type NodeInfo struct {
@@ -13400,7 +13471,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13412,7 +13483,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13425,7 +13496,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13673,7 +13744,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13685,7 +13756,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13698,7 +13769,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13750,7 +13821,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +13833,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +13846,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13828,7 +13899,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13840,7 +13911,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13853,7 +13924,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 type FenceRequest struct {
@@ -13865,7 +13936,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13877,7 +13948,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13890,7 +13961,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13909,7 +13980,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13921,7 +13992,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13934,7 +14005,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13952,7 +14023,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13964,7 +14035,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13977,7 +14048,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 type TidyReply struct {
@@ -13988,7 +14059,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14000,7 +14071,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14013,7 +14084,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -14028,7 +14099,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14040,7 +14111,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14053,7 +14124,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -14098,7 +14169,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14110,7 +14181,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14123,7 +14194,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -14259,7 +14330,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14271,7 +14342,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14284,7 +14355,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SetAside) GetWork() string {
@@ -14333,7 +14404,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14345,7 +14416,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14358,7 +14429,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -14397,7 +14468,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14409,7 +14480,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14422,7 +14493,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14509,7 +14580,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14521,7 +14592,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14534,7 +14605,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Output) GetTask() string {
@@ -14585,7 +14656,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14597,7 +14668,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14610,7 +14681,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Progress) GetTask() string {
@@ -14673,7 +14744,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14685,7 +14756,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14698,7 +14769,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14818,7 +14889,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14830,7 +14901,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14843,7 +14914,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -14871,7 +14942,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14883,7 +14954,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14896,7 +14967,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -14935,7 +15006,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14947,7 +15018,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14960,7 +15031,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -15048,7 +15119,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15060,7 +15131,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15073,7 +15144,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -15130,7 +15201,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15142,7 +15213,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15155,7 +15226,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -15191,7 +15262,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15203,7 +15274,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15216,7 +15287,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -15249,7 +15320,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15261,7 +15332,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15274,7 +15345,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -15316,7 +15387,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15328,7 +15399,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15341,7 +15412,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15482,7 +15553,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15494,7 +15565,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15507,7 +15578,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15542,7 +15613,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15554,7 +15625,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15567,7 +15638,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15592,7 +15663,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15604,7 +15675,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15617,7 +15688,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 type Location struct {
@@ -15633,7 +15704,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15645,7 +15716,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15658,7 +15729,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Location) GetCluster() string {
@@ -15706,7 +15777,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15718,7 +15789,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15731,7 +15802,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15755,7 +15826,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15767,7 +15838,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15780,7 +15851,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15858,7 +15929,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15870,7 +15941,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15883,7 +15954,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Complete) GetTask() string {
@@ -16132,7 +16203,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16144,7 +16215,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16157,7 +16228,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -16214,7 +16285,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16226,7 +16297,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16239,7 +16310,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Item) GetKey() string {
@@ -16281,7 +16352,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16293,7 +16364,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16306,7 +16377,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -16340,7 +16411,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16352,7 +16423,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +16436,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -16414,7 +16485,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16426,7 +16497,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16439,7 +16510,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Executable) GetArch() string {
@@ -16467,7 +16538,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16479,7 +16550,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16492,7 +16563,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16527,7 +16598,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16539,7 +16610,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16552,7 +16623,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16588,7 +16659,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16600,7 +16671,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16613,7 +16684,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16654,7 +16725,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16666,7 +16737,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16679,7 +16750,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16707,7 +16778,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16719,7 +16790,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16732,7 +16803,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16768,7 +16839,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16780,7 +16851,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16793,7 +16864,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16834,7 +16905,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16846,7 +16917,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16859,7 +16930,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16893,7 +16964,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16905,7 +16976,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16918,7 +16989,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -17141,7 +17212,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17153,7 +17224,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17166,7 +17237,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -17271,7 +17342,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17283,7 +17354,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17296,7 +17367,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Assign) GetTask() string {
@@ -17725,7 +17796,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17737,7 +17808,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17750,7 +17821,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17859,7 +17930,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17871,7 +17942,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17884,7 +17955,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Dependency) GetTask() string {
@@ -17941,7 +18012,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17953,7 +18024,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17966,7 +18037,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -18001,7 +18072,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18013,7 +18084,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18026,7 +18097,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *TimerChange) GetName() string {
@@ -18055,7 +18126,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18067,7 +18138,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18080,7 +18151,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -18111,7 +18182,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18123,7 +18194,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18136,7 +18207,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -18176,7 +18247,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18188,7 +18259,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18201,7 +18272,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18250,7 +18321,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18262,7 +18333,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18275,7 +18346,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18304,7 +18375,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18316,7 +18387,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18329,7 +18400,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18365,7 +18436,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18377,7 +18448,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18390,7 +18461,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18427,7 +18498,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18439,7 +18510,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18452,7 +18523,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -18500,7 +18571,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18512,7 +18583,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18525,7 +18596,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Commit) GetId() string {
@@ -18574,7 +18645,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18586,7 +18657,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18599,7 +18670,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -18651,7 +18722,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18663,7 +18734,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18676,7 +18747,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -18725,7 +18796,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18737,7 +18808,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18750,7 +18821,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -18778,7 +18849,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18790,7 +18861,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18803,7 +18874,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18836,7 +18907,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18848,7 +18919,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18861,7 +18932,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18920,7 +18991,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18932,7 +19003,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18945,7 +19016,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18999,7 +19070,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19011,7 +19082,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19024,7 +19095,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 type StoreLoopsRequest struct {
@@ -19035,7 +19106,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19047,7 +19118,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19060,7 +19131,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 type StoreLoopsReply struct {
@@ -19073,7 +19144,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19085,7 +19156,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19098,7 +19169,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -19124,7 +19195,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19136,7 +19207,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19149,7 +19220,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -19170,7 +19241,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19182,7 +19253,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19195,7 +19266,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19227,7 +19298,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19239,7 +19310,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19252,7 +19323,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 type TrustReply struct {
@@ -19264,7 +19335,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19276,7 +19347,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19289,7 +19360,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19313,7 +19384,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19325,7 +19396,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19338,7 +19409,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Security) GetMode() string {
@@ -19391,7 +19462,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19403,7 +19474,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19416,7 +19487,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Token) GetId() string {
@@ -19522,7 +19593,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19534,7 +19605,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19547,7 +19618,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -19581,7 +19652,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19593,7 +19664,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19606,7 +19677,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -19625,7 +19696,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19637,7 +19708,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19650,7 +19721,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -19669,7 +19740,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19681,7 +19752,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19694,7 +19765,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -19715,7 +19786,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19727,7 +19798,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19740,7 +19811,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -19767,7 +19838,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19779,7 +19850,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19792,7 +19863,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RenewToken) GetId() string {
@@ -19812,7 +19883,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19824,7 +19895,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19837,7 +19908,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -19856,7 +19927,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19868,7 +19939,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19881,7 +19952,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19905,7 +19976,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19917,7 +19988,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19930,7 +20001,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19985,7 +20056,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19997,7 +20068,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20010,7 +20081,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -20029,7 +20100,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20041,7 +20112,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20054,7 +20125,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -20067,7 +20138,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20079,7 +20150,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20092,7 +20163,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -20114,7 +20185,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20126,7 +20197,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20139,7 +20210,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *Enroll) GetNode() string {
@@ -20172,7 +20243,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20184,7 +20255,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20197,7 +20268,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20210,7 +20281,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20222,7 +20293,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20235,7 +20306,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20263,7 +20334,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20275,7 +20346,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20288,7 +20359,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20363,7 +20434,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20375,7 +20446,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20388,7 +20459,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20437,7 +20508,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20449,7 +20520,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20462,7 +20533,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *GetStep) GetId() string {
@@ -20503,7 +20574,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20515,7 +20586,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20528,7 +20599,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -20609,7 +20680,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20621,7 +20692,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20634,7 +20705,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -20747,7 +20818,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20759,7 +20830,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20772,7 +20843,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -20816,7 +20887,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20828,7 +20899,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20841,7 +20912,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -20882,7 +20953,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20894,7 +20965,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20907,7 +20978,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20978,7 +21049,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20990,7 +21061,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21003,7 +21074,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *Step) GetId() string {
@@ -21347,7 +21418,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21359,7 +21430,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21372,7 +21443,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{224}
+	return file_farm_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -21839,7 +21910,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\x8c\x03\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xc0\x03\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -21857,7 +21928,12 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
 	"rendezvous\x12\x13\n" +
-	"\x04name\x18\xaf\x13 \x01(\tR\x04name\"l\n" +
+	"\x04name\x18\xaf\x13 \x01(\tR\x04name\x122\n" +
+	"\bprepared\x18\xa5\x01 \x01(\v2\x15.farm.v1.PreparedItemR\bprepared\"_\n" +
+	"\fPreparedItem\x12\x14\n" +
+	"\x05types\x18\x01 \x01(\fR\x05types\x12\x12\n" +
+	"\x04form\x18\x02 \x01(\fR\x04form\x12%\n" +
+	"\x04item\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x04item\"l\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -23434,7 +23510,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 236)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 237)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -23487,197 +23563,198 @@ var file_farm_proto_goTypes = []any{
 	(*ListTasks)(nil),         // 48: farm.v1.ListTasks
 	(*GetKey)(nil),            // 49: farm.v1.GetKey
 	(*SetKey)(nil),            // 50: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 51: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 52: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 53: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 54: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 55: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 56: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 57: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 58: farm.v1.ImportNamespace
-	(*RestoredTimer)(nil),     // 59: farm.v1.RestoredTimer
-	(*CheckCode)(nil),         // 60: farm.v1.CheckCode
-	(*Findings)(nil),          // 61: farm.v1.Findings
-	(*Finding)(nil),           // 62: farm.v1.Finding
-	(*OpenJob)(nil),           // 63: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 64: farm.v1.JobSpec
-	(*Here)(nil),              // 65: farm.v1.Here
-	(*FileID)(nil),            // 66: farm.v1.FileID
-	(*SealJob)(nil),           // 67: farm.v1.SealJob
-	(*GetJob)(nil),            // 68: farm.v1.GetJob
-	(*LimitJob)(nil),          // 69: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 70: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 71: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 72: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 73: farm.v1.JobLimits
-	(*Receipt)(nil),           // 74: farm.v1.Receipt
-	(*ListJobs)(nil),          // 75: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 76: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 77: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 78: farm.v1.StopWorker
-	(*Task)(nil),              // 79: farm.v1.Task
-	(*AttemptLog)(nil),        // 80: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 81: farm.v1.TaskError
-	(*Outcome)(nil),           // 82: farm.v1.Outcome
-	(*SlowStep)(nil),          // 83: farm.v1.SlowStep
-	(*InputError)(nil),        // 84: farm.v1.InputError
-	(*FailureList)(nil),       // 85: farm.v1.FailureList
-	(*Failure)(nil),           // 86: farm.v1.Failure
-	(*TaskList)(nil),          // 87: farm.v1.TaskList
-	(*InputRange)(nil),        // 88: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 89: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 90: farm.v1.GetActivity
-	(*Activity)(nil),          // 91: farm.v1.Activity
-	(*CountCalls)(nil),        // 92: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 93: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 94: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 95: farm.v1.GetOverview
-	(*Overview)(nil),          // 96: farm.v1.Overview
-	(*QueueActivity)(nil),     // 97: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 98: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 99: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 100: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 101: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 102: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 103: farm.v1.GetWork
-	(*TaskWork)(nil),          // 104: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 105: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 106: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 107: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 108: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 109: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 110: farm.v1.Variable
-	(*NamespaceList)(nil),     // 111: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 112: farm.v1.Namespace
-	(*History)(nil),           // 113: farm.v1.History
-	(*Version)(nil),           // 114: farm.v1.Version
-	(*ListMessages)(nil),      // 115: farm.v1.ListMessages
-	(*MessageList)(nil),       // 116: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 117: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 118: farm.v1.Declaration
-	(*Job)(nil),               // 119: farm.v1.Job
-	(*JobWorker)(nil),         // 120: farm.v1.JobWorker
-	(*Straggler)(nil),         // 121: farm.v1.Straggler
-	(*JobWait)(nil),           // 122: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 123: farm.v1.RemoveJob
-	(*JobList)(nil),           // 124: farm.v1.JobList
-	(*Status)(nil),            // 125: farm.v1.Status
-	(*Retention)(nil),         // 126: farm.v1.Retention
-	(*QueueRetention)(nil),    // 127: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 128: farm.v1.Cautions
-	(*Problem)(nil),           // 129: farm.v1.Problem
-	(*LimitUsage)(nil),        // 130: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 131: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 132: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 133: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 134: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 135: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 136: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 137: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 138: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 139: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 140: farm.v1.TidyReply
-	(*Mark)(nil),              // 141: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 142: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 143: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 144: farm.v1.WatchRequest
-	(*Event)(nil),             // 145: farm.v1.Event
-	(*Output)(nil),            // 146: farm.v1.Output
-	(*Progress)(nil),          // 147: farm.v1.Progress
-	(*FromWorker)(nil),        // 148: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 149: farm.v1.WavePiece
-	(*DraftName)(nil),         // 150: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 151: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 152: farm.v1.CheckpointReply
-	(*Use)(nil),               // 153: farm.v1.Use
-	(*SlotShortage)(nil),      // 154: farm.v1.SlotShortage
-	(*Slots)(nil),             // 155: farm.v1.Slots
-	(*Hello)(nil),             // 156: farm.v1.Hello
-	(*Resources)(nil),         // 157: farm.v1.Resources
-	(*Usage)(nil),             // 158: farm.v1.Usage
-	(*LocateRequest)(nil),     // 159: farm.v1.LocateRequest
-	(*Location)(nil),          // 160: farm.v1.Location
-	(*Piece)(nil),             // 161: farm.v1.Piece
-	(*AttemptRef)(nil),        // 162: farm.v1.AttemptRef
-	(*Complete)(nil),          // 163: farm.v1.Complete
-	(*Condition)(nil),         // 164: farm.v1.Condition
-	(*Item)(nil),              // 165: farm.v1.Item
-	(*Manifest)(nil),          // 166: farm.v1.Manifest
-	(*Attachments)(nil),       // 167: farm.v1.Attachments
-	(*Executable)(nil),        // 168: farm.v1.Executable
-	(*OfferParts)(nil),        // 169: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 170: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 171: farm.v1.PutParts
-	(*PartsKept)(nil),         // 172: farm.v1.PartsKept
-	(*GetParts)(nil),          // 173: farm.v1.GetParts
-	(*PartsFound)(nil),        // 174: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 175: farm.v1.ToWorker
-	(*Instruction)(nil),       // 176: farm.v1.Instruction
-	(*Welcome)(nil),           // 177: farm.v1.Welcome
-	(*Assign)(nil),            // 178: farm.v1.Assign
-	(*StepPlace)(nil),         // 179: farm.v1.StepPlace
-	(*Dependency)(nil),        // 180: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 181: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 182: farm.v1.TimerChange
-	(*Misfit)(nil),            // 183: farm.v1.Misfit
-	(*Load)(nil),              // 184: farm.v1.Load
-	(*Shared)(nil),            // 185: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 186: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 187: farm.v1.Stamp
-	(*Access)(nil),            // 188: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 189: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 190: farm.v1.Commit
-	(*ReadVariables)(nil),     // 191: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 192: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 193: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 194: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 195: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 196: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 197: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 198: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 199: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 200: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 201: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 202: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 203: farm.v1.TrustReply
-	(*Security)(nil),          // 204: farm.v1.Security
-	(*Token)(nil),             // 205: farm.v1.Token
-	(*CreateToken)(nil),       // 206: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 207: farm.v1.ListTokens
-	(*TokenList)(nil),         // 208: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 209: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 210: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 211: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 212: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 213: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 214: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 215: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 216: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 217: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 218: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 219: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 220: farm.v1.BackupData
-	(*OpenStep)(nil),          // 221: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 222: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 223: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 224: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 225: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 226: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 227: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 228: farm.v1.ListLoops
-	(*Step)(nil),              // 229: farm.v1.Step
-	(*LoopList)(nil),          // 230: farm.v1.LoopList
-	nil,                       // 231: farm.v1.Work.ArgsEntry
-	nil,                       // 232: farm.v1.Work.FilesEntry
-	nil,                       // 233: farm.v1.Submit.ResourcesEntry
-	nil,                       // 234: farm.v1.JobSpec.FilesEntry
-	nil,                       // 235: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 236: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 237: farm.v1.Overview.TasksEntry
-	nil,                       // 238: farm.v1.TaskWork.FilesEntry
-	nil,                       // 239: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 240: farm.v1.Resources.CountedEntry
-	nil,                       // 241: farm.v1.Step.ObstaclesEntry
+	(*PreparedItem)(nil),      // 51: farm.v1.PreparedItem
+	(*DeleteKey)(nil),         // 52: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 53: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 54: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 55: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 56: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 57: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 58: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 59: farm.v1.ImportNamespace
+	(*RestoredTimer)(nil),     // 60: farm.v1.RestoredTimer
+	(*CheckCode)(nil),         // 61: farm.v1.CheckCode
+	(*Findings)(nil),          // 62: farm.v1.Findings
+	(*Finding)(nil),           // 63: farm.v1.Finding
+	(*OpenJob)(nil),           // 64: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 65: farm.v1.JobSpec
+	(*Here)(nil),              // 66: farm.v1.Here
+	(*FileID)(nil),            // 67: farm.v1.FileID
+	(*SealJob)(nil),           // 68: farm.v1.SealJob
+	(*GetJob)(nil),            // 69: farm.v1.GetJob
+	(*LimitJob)(nil),          // 70: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 71: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 72: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 73: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 74: farm.v1.JobLimits
+	(*Receipt)(nil),           // 75: farm.v1.Receipt
+	(*ListJobs)(nil),          // 76: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 77: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 78: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 79: farm.v1.StopWorker
+	(*Task)(nil),              // 80: farm.v1.Task
+	(*AttemptLog)(nil),        // 81: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 82: farm.v1.TaskError
+	(*Outcome)(nil),           // 83: farm.v1.Outcome
+	(*SlowStep)(nil),          // 84: farm.v1.SlowStep
+	(*InputError)(nil),        // 85: farm.v1.InputError
+	(*FailureList)(nil),       // 86: farm.v1.FailureList
+	(*Failure)(nil),           // 87: farm.v1.Failure
+	(*TaskList)(nil),          // 88: farm.v1.TaskList
+	(*InputRange)(nil),        // 89: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 90: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 91: farm.v1.GetActivity
+	(*Activity)(nil),          // 92: farm.v1.Activity
+	(*CountCalls)(nil),        // 93: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 94: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 95: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 96: farm.v1.GetOverview
+	(*Overview)(nil),          // 97: farm.v1.Overview
+	(*QueueActivity)(nil),     // 98: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 99: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 100: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 101: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 102: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 103: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 104: farm.v1.GetWork
+	(*TaskWork)(nil),          // 105: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 106: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 107: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 108: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 109: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 110: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 111: farm.v1.Variable
+	(*NamespaceList)(nil),     // 112: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 113: farm.v1.Namespace
+	(*History)(nil),           // 114: farm.v1.History
+	(*Version)(nil),           // 115: farm.v1.Version
+	(*ListMessages)(nil),      // 116: farm.v1.ListMessages
+	(*MessageList)(nil),       // 117: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 118: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 119: farm.v1.Declaration
+	(*Job)(nil),               // 120: farm.v1.Job
+	(*JobWorker)(nil),         // 121: farm.v1.JobWorker
+	(*Straggler)(nil),         // 122: farm.v1.Straggler
+	(*JobWait)(nil),           // 123: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 124: farm.v1.RemoveJob
+	(*JobList)(nil),           // 125: farm.v1.JobList
+	(*Status)(nil),            // 126: farm.v1.Status
+	(*Retention)(nil),         // 127: farm.v1.Retention
+	(*QueueRetention)(nil),    // 128: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 129: farm.v1.Cautions
+	(*Problem)(nil),           // 130: farm.v1.Problem
+	(*LimitUsage)(nil),        // 131: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 132: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 133: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 134: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 135: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 136: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 137: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 138: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 139: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 140: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 141: farm.v1.TidyReply
+	(*Mark)(nil),              // 142: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 143: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 144: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 145: farm.v1.WatchRequest
+	(*Event)(nil),             // 146: farm.v1.Event
+	(*Output)(nil),            // 147: farm.v1.Output
+	(*Progress)(nil),          // 148: farm.v1.Progress
+	(*FromWorker)(nil),        // 149: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 150: farm.v1.WavePiece
+	(*DraftName)(nil),         // 151: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 152: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 153: farm.v1.CheckpointReply
+	(*Use)(nil),               // 154: farm.v1.Use
+	(*SlotShortage)(nil),      // 155: farm.v1.SlotShortage
+	(*Slots)(nil),             // 156: farm.v1.Slots
+	(*Hello)(nil),             // 157: farm.v1.Hello
+	(*Resources)(nil),         // 158: farm.v1.Resources
+	(*Usage)(nil),             // 159: farm.v1.Usage
+	(*LocateRequest)(nil),     // 160: farm.v1.LocateRequest
+	(*Location)(nil),          // 161: farm.v1.Location
+	(*Piece)(nil),             // 162: farm.v1.Piece
+	(*AttemptRef)(nil),        // 163: farm.v1.AttemptRef
+	(*Complete)(nil),          // 164: farm.v1.Complete
+	(*Condition)(nil),         // 165: farm.v1.Condition
+	(*Item)(nil),              // 166: farm.v1.Item
+	(*Manifest)(nil),          // 167: farm.v1.Manifest
+	(*Attachments)(nil),       // 168: farm.v1.Attachments
+	(*Executable)(nil),        // 169: farm.v1.Executable
+	(*OfferParts)(nil),        // 170: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 171: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 172: farm.v1.PutParts
+	(*PartsKept)(nil),         // 173: farm.v1.PartsKept
+	(*GetParts)(nil),          // 174: farm.v1.GetParts
+	(*PartsFound)(nil),        // 175: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 176: farm.v1.ToWorker
+	(*Instruction)(nil),       // 177: farm.v1.Instruction
+	(*Welcome)(nil),           // 178: farm.v1.Welcome
+	(*Assign)(nil),            // 179: farm.v1.Assign
+	(*StepPlace)(nil),         // 180: farm.v1.StepPlace
+	(*Dependency)(nil),        // 181: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 182: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 183: farm.v1.TimerChange
+	(*Misfit)(nil),            // 184: farm.v1.Misfit
+	(*Load)(nil),              // 185: farm.v1.Load
+	(*Shared)(nil),            // 186: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 187: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 188: farm.v1.Stamp
+	(*Access)(nil),            // 189: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 190: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 191: farm.v1.Commit
+	(*ReadVariables)(nil),     // 192: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 193: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 194: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 195: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 196: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 197: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 198: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 199: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 200: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 201: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 202: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 203: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 204: farm.v1.TrustReply
+	(*Security)(nil),          // 205: farm.v1.Security
+	(*Token)(nil),             // 206: farm.v1.Token
+	(*CreateToken)(nil),       // 207: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 208: farm.v1.ListTokens
+	(*TokenList)(nil),         // 209: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 210: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 211: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 212: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 213: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 214: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 215: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 216: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 217: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 218: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 219: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 220: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 221: farm.v1.BackupData
+	(*OpenStep)(nil),          // 222: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 223: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 224: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 225: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 226: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 227: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 228: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 229: farm.v1.ListLoops
+	(*Step)(nil),              // 230: farm.v1.Step
+	(*LoopList)(nil),          // 231: farm.v1.LoopList
+	nil,                       // 232: farm.v1.Work.ArgsEntry
+	nil,                       // 233: farm.v1.Work.FilesEntry
+	nil,                       // 234: farm.v1.Submit.ResourcesEntry
+	nil,                       // 235: farm.v1.JobSpec.FilesEntry
+	nil,                       // 236: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 237: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 238: farm.v1.Overview.TasksEntry
+	nil,                       // 239: farm.v1.TaskWork.FilesEntry
+	nil,                       // 240: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 241: farm.v1.Resources.CountedEntry
+	nil,                       // 242: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -23687,45 +23764,45 @@ var file_farm_proto_depIdxs = []int32{
 	44,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	47,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	48,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	89,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	95,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	100, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	103, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	105, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	90,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	92,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	90,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	96,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	101, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	104, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	106, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	91,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	93,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
 	46,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
 	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	109, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	115, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	221, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	222, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	223, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	228, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	110, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	116, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	222, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	223, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	224, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	229, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	51,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	52,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	53,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	54,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	55,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	56,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	57,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	58,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	191, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	190, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	60,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	63,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	67,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	68,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	70,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	69,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	123, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	74,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	75,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	71,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	72,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	76,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	52,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	53,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	54,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	55,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	56,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	57,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	58,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	59,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	192, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	191, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	61,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	64,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	68,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	69,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	71,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	70,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	124, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	75,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	76,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	72,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	73,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	77,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	37,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	38,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	16,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -23740,68 +23817,68 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
 	34,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
 	35,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	77,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	78,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	78,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	79,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	206, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	207, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	209, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	211, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	210, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	212, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	215, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	216, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	217, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	218, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	131, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	132, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	207, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	208, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	210, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	212, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	211, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	213, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	216, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	217, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	218, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	219, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	132, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	133, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	79,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	87,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	96,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	101, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	104, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	106, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	91,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	93,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	116, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	229, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	230, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	110, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	192, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	111, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	112, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	113, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
-	61,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	119, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	124, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	85,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	74,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	125, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	80,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	88,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	97,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	102, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	105, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	107, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	92,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	94,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	117, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	230, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	231, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	111, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	193, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	112, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	113, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	114, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	62,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	120, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	125, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	86,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	75,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	126, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
 	40,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	21,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	22,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	27,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
 	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	142, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	143, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	204, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	208, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	213, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	205, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	209, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	214, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
 	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
-	231, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	232, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	232, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	88,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	233, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	89,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
 	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
 	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	233, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	167, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	234, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	168, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
 	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	10,  // 124: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -23820,244 +23897,246 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 137: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	39,  // 138: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	42,  // 139: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	166, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	165, // 141: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	59,  // 142: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	166, // 143: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
-	15,  // 144: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	62,  // 145: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	64,  // 146: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	234, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	167, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	235, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	65,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	2,   // 151: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
-	66,  // 152: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	66,  // 153: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	81,  // 154: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	128, // 155: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	84,  // 156: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	84,  // 157: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	166, // 158: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	166, // 159: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	147, // 160: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	80,  // 161: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	15,  // 162: farm.v1.Task.options:type_name -> farm.v1.Submit
-	166, // 163: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	236, // 164: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	13,  // 165: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	14,  // 166: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	83,  // 167: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	81,  // 168: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	158, // 169: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	81,  // 170: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	84,  // 171: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	84,  // 172: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	166, // 173: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	14,  // 174: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	83,  // 175: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	81,  // 176: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	86,  // 177: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	81,  // 178: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	79,  // 179: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	88,  // 180: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	48,  // 181: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	79,  // 182: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	79,  // 183: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	79,  // 184: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	79,  // 185: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	94,  // 186: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	237, // 187: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	97,  // 188: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	98,  // 189: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	98,  // 190: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	98,  // 191: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	98,  // 192: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	98,  // 193: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	99,  // 194: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	98,  // 195: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	121, // 196: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	102, // 197: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	158, // 198: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	12,  // 199: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	238, // 200: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	167, // 201: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	107, // 202: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	108, // 203: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	166, // 204: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	112, // 205: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	117, // 206: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	118, // 207: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	165, // 208: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	114, // 209: farm.v1.History.versions:type_name -> farm.v1.Version
-	79,  // 210: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	239, // 211: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	79,  // 212: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	64,  // 213: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	73,  // 214: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	122, // 215: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	121, // 216: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	120, // 217: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	119, // 218: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	133, // 219: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	142, // 220: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	41,  // 221: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	204, // 222: farm.v1.Status.security:type_name -> farm.v1.Security
-	129, // 223: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	126, // 224: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	127, // 225: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	141, // 226: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	194, // 227: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	130, // 228: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	134, // 229: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	157, // 230: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	157, // 231: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	143, // 232: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	146, // 233: farm.v1.Event.output:type_name -> farm.v1.Output
-	147, // 234: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	79,  // 235: farm.v1.Event.task:type_name -> farm.v1.Task
-	156, // 236: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	163, // 237: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	162, // 238: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	162, // 239: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	146, // 240: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	147, // 241: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	155, // 242: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	151, // 243: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	153, // 244: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	150, // 245: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	149, // 246: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	166, // 247: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 248: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	166, // 249: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	154, // 250: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	162, // 251: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	162, // 252: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	157, // 253: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	240, // 254: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 255: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	165, // 256: farm.v1.Complete.put:type_name -> farm.v1.Item
-	82,  // 257: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 258: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	182, // 259: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	183, // 260: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	188, // 261: farm.v1.Complete.access:type_name -> farm.v1.Access
-	164, // 262: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	166, // 263: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	158, // 264: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	166, // 265: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	166, // 266: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	168, // 267: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	166, // 268: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	166, // 269: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	166, // 270: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	166, // 271: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	166, // 272: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 273: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 274: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 275: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	176, // 276: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	177, // 277: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	178, // 278: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	162, // 279: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	162, // 280: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	162, // 281: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	162, // 282: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	152, // 283: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	177, // 284: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	150, // 285: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	149, // 286: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	64,  // 287: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	184, // 288: farm.v1.Assign.load:type_name -> farm.v1.Load
-	185, // 289: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	166, // 290: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	180, // 291: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	181, // 292: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	157, // 293: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	167, // 294: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	179, // 295: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	166, // 296: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	165, // 297: farm.v1.Load.items:type_name -> farm.v1.Item
-	186, // 298: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	162, // 299: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	187, // 300: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	165, // 301: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	187, // 302: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	189, // 303: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 304: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	165, // 305: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	188, // 306: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 307: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	187, // 308: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	187, // 309: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	193, // 310: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	110, // 311: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 312: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	194, // 313: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	194, // 314: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 315: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 316: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	205, // 317: farm.v1.Security.token:type_name -> farm.v1.Token
-	205, // 318: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	205, // 319: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	214, // 320: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 321: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 322: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	224, // 323: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	226, // 324: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	227, // 325: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	166, // 326: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	226, // 327: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	225, // 328: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	241, // 329: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	79,  // 330: farm.v1.Step.failed:type_name -> farm.v1.Task
-	229, // 331: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	229, // 332: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 333: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 334: farm.v1.Farm.One:input_type -> farm.v1.Call
-	144, // 335: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	219, // 336: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	148, // 337: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	159, // 338: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	161, // 339: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	169, // 340: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	171, // 341: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	173, // 342: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	135, // 343: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	173, // 344: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	137, // 345: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	139, // 346: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	195, // 347: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	196, // 348: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	200, // 349: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	197, // 350: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	198, // 351: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	202, // 352: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 353: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 354: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	145, // 355: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	220, // 356: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	175, // 357: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	160, // 358: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	161, // 359: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	170, // 360: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	172, // 361: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	174, // 362: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	136, // 363: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	174, // 364: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	138, // 365: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	140, // 366: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	133, // 367: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	201, // 368: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	201, // 369: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	201, // 370: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	199, // 371: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	203, // 372: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	353, // [353:373] is the sub-list for method output_type
-	333, // [333:353] is the sub-list for method input_type
-	333, // [333:333] is the sub-list for extension type_name
-	333, // [333:333] is the sub-list for extension extendee
-	0,   // [0:333] is the sub-list for field type_name
+	167, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	51,  // 141: farm.v1.SetKey.prepared:type_name -> farm.v1.PreparedItem
+	167, // 142: farm.v1.PreparedItem.item:type_name -> farm.v1.Manifest
+	166, // 143: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	60,  // 144: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	167, // 145: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
+	15,  // 146: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	63,  // 147: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	65,  // 148: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	235, // 149: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	168, // 150: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	236, // 151: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	66,  // 152: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	2,   // 153: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
+	67,  // 154: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	67,  // 155: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	82,  // 156: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	129, // 157: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	85,  // 158: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	85,  // 159: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	167, // 160: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	167, // 161: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	148, // 162: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	81,  // 163: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	15,  // 164: farm.v1.Task.options:type_name -> farm.v1.Submit
+	167, // 165: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	237, // 166: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	13,  // 167: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	14,  // 168: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	84,  // 169: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	82,  // 170: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	159, // 171: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	82,  // 172: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	85,  // 173: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	85,  // 174: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	167, // 175: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	14,  // 176: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	84,  // 177: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	82,  // 178: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	87,  // 179: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	82,  // 180: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	80,  // 181: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	89,  // 182: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	48,  // 183: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	80,  // 184: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	80,  // 185: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	80,  // 186: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	80,  // 187: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	95,  // 188: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	238, // 189: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	98,  // 190: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	99,  // 191: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	99,  // 192: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	99,  // 193: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	99,  // 194: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	99,  // 195: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	100, // 196: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	99,  // 197: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	122, // 198: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	103, // 199: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	159, // 200: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	12,  // 201: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	239, // 202: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	168, // 203: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	108, // 204: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	109, // 205: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	167, // 206: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	113, // 207: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	118, // 208: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	119, // 209: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	166, // 210: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	115, // 211: farm.v1.History.versions:type_name -> farm.v1.Version
+	80,  // 212: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	240, // 213: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	80,  // 214: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	65,  // 215: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	74,  // 216: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	123, // 217: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	122, // 218: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	121, // 219: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	120, // 220: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	134, // 221: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	143, // 222: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	41,  // 223: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	205, // 224: farm.v1.Status.security:type_name -> farm.v1.Security
+	130, // 225: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	127, // 226: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	128, // 227: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	142, // 228: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	195, // 229: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	131, // 230: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	135, // 231: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	158, // 232: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	158, // 233: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	144, // 234: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	147, // 235: farm.v1.Event.output:type_name -> farm.v1.Output
+	148, // 236: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	80,  // 237: farm.v1.Event.task:type_name -> farm.v1.Task
+	157, // 238: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	164, // 239: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	163, // 240: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	163, // 241: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	147, // 242: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	148, // 243: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	156, // 244: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	152, // 245: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	154, // 246: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	151, // 247: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	150, // 248: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	167, // 249: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 250: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	167, // 251: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	155, // 252: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	163, // 253: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	163, // 254: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	158, // 255: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	241, // 256: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 257: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	166, // 258: farm.v1.Complete.put:type_name -> farm.v1.Item
+	83,  // 259: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 260: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	183, // 261: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	184, // 262: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	189, // 263: farm.v1.Complete.access:type_name -> farm.v1.Access
+	165, // 264: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	167, // 265: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	159, // 266: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	167, // 267: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	167, // 268: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	169, // 269: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	167, // 270: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	167, // 271: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	167, // 272: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	167, // 273: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	167, // 274: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 275: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 276: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 277: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	177, // 278: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	178, // 279: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	179, // 280: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	163, // 281: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	163, // 282: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	163, // 283: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	163, // 284: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	153, // 285: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	178, // 286: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	151, // 287: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	150, // 288: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	65,  // 289: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	185, // 290: farm.v1.Assign.load:type_name -> farm.v1.Load
+	186, // 291: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	167, // 292: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	181, // 293: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	182, // 294: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	158, // 295: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	168, // 296: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	180, // 297: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	167, // 298: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	166, // 299: farm.v1.Load.items:type_name -> farm.v1.Item
+	187, // 300: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	163, // 301: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	188, // 302: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	166, // 303: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	188, // 304: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	190, // 305: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 306: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	166, // 307: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	189, // 308: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 309: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	188, // 310: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	188, // 311: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	194, // 312: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	111, // 313: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 314: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	195, // 315: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	195, // 316: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 317: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 318: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	206, // 319: farm.v1.Security.token:type_name -> farm.v1.Token
+	206, // 320: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	206, // 321: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	215, // 322: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 323: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 324: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	225, // 325: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	227, // 326: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	228, // 327: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	167, // 328: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	227, // 329: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	226, // 330: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	242, // 331: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	80,  // 332: farm.v1.Step.failed:type_name -> farm.v1.Task
+	230, // 333: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	230, // 334: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 335: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 336: farm.v1.Farm.One:input_type -> farm.v1.Call
+	145, // 337: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	220, // 338: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	149, // 339: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	160, // 340: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	162, // 341: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	170, // 342: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	172, // 343: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	174, // 344: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	136, // 345: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	174, // 346: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	138, // 347: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	140, // 348: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	196, // 349: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	197, // 350: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	201, // 351: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	198, // 352: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	199, // 353: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	203, // 354: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 355: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 356: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	146, // 357: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	221, // 358: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	176, // 359: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	161, // 360: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	162, // 361: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	171, // 362: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	173, // 363: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	175, // 364: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	137, // 365: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	175, // 366: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	139, // 367: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	141, // 368: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	134, // 369: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	202, // 370: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	202, // 371: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	202, // 372: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	200, // 373: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	204, // 374: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	355, // [355:375] is the sub-list for method output_type
+	335, // [335:355] is the sub-list for method input_type
+	335, // [335:335] is the sub-list for extension type_name
+	335, // [335:335] is the sub-list for extension extendee
+	0,   // [0:335] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -24176,16 +24255,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[32].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[35].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[59].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[63].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[113].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[139].OneofWrappers = []any{
+	file_farm_proto_msgTypes[60].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[64].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[114].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[140].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[170].OneofWrappers = []any{
+	file_farm_proto_msgTypes[171].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -24200,14 +24279,14 @@ func file_farm_proto_init() {
 		(*Instruction_DroppedDraft)(nil),
 		(*Instruction_Piece)(nil),
 	}
-	file_farm_proto_msgTypes[189].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[190].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   236,
+			NumMessages:   237,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
