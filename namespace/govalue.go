@@ -63,7 +63,7 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	}
 	a, err := x.convert(items, v)
 	mayGrow := isMismatch(err) || (x.Unit && x.Mode == value.Exact)
-	if !mayGrow || headroom.IsRefusal(err) {
+	if !mayGrow || x.keepsType() || headroom.IsRefusal(err) {
 		return a, err
 	}
 	own, ownErr := x.withOwnType(items, name)
@@ -95,6 +95,9 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	}
 	return a, err
 }
+
+// keepsType reports whether the value is an array of numbers, for which a variable never changes its type.
+func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == value.Exact }
 
 // withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.
 func withCause(err, ownErr error) error {

@@ -141,6 +141,8 @@ type Given struct {
 	Warn func(notice string)
 	// Engine becomes the engine of the namespace, unless it is "". Set it only if the namespace is empty.
 	Engine string
+	// Prepared, unless it is nil, is the item that the client has made from the value. Value then has only what Form needs.
+	Prepared *Prepared
 }
 
 // JSON returns the value as JSON, or an error if that would lose a part of it.
@@ -163,7 +165,7 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 	if !KnownEngine(x.Engine) {
 		return Delta{}, fmt.Errorf("%w: unknown engine %.100q", ErrBadValue, x.Engine)
 	}
-	header := Items{item.EngineKey: item.Engine(x.Engine)}
+	header := x.engineItems()
 	d, err := x.set(header, name)
 	if err != nil {
 		return Delta{}, err
@@ -171,6 +173,9 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 	maps.Copy(d.Put, header)
 	return d, nil
 }
+
+// engineItems returns the items of an empty namespace that gets x.Engine.
+func (x Given) engineItems() Items { return Items{item.EngineKey: item.Engine(x.Engine)} }
 
 // set is Set for a namespace that keeps its engine.
 func (x Given) set(items Items, name string) (Delta, error) {
@@ -180,6 +185,8 @@ func (x Given) set(items Items, name string) (Delta, error) {
 	v, _, err := lookupVariable(items, name)
 	var a assignment
 	switch {
+	case x.Prepared != nil:
+		a, err = x.prepared(items, name)
 	case errors.Is(err, ErrNoVariable):
 		a, err = x.first(items, name)
 	case err != nil:
@@ -196,6 +203,9 @@ func (x Given) set(items Items, name string) (Delta, error) {
 		if _, readsItself := errors.AsType[*value.MethodError](err); err == nil || readsItself {
 			err = cmp.Or(x.checkReplacement(items, name, v, a), err)
 		}
+	}
+	if err == nil && x.Unit && x.Prepared == nil { // a conversion copies what it can, without a look
+		err = checkUnit(a.data)
 	}
 	if err != nil {
 		return Delta{}, wrapSetError(name, err)
@@ -261,7 +271,7 @@ func declaredMethods(items Items) func(name, method string) bool {
 
 // wrapSetError returns the error of this package for an error of package value.
 func wrapSetError(name string, err error) error {
-	if headroom.IsRefusal(err) {
+	if headroom.IsRefusal(err) || errors.Is(err, ErrOtherForm) {
 		return err
 	}
 	if _, ok := errors.AsType[*value.MethodError](err); ok {

@@ -13,13 +13,19 @@ func (x Given) checkReplacement(items Items, name string, v item.Var, a assignme
 	if x.Unit || x.isExact() {
 		return nil
 	}
-	hasMarks := false
-	for key := range items {
-		hasMarks = hasMarks || (strings.HasPrefix(key, item.DeclPrefix) && strings.HasSuffix(key, value.InGoForm))
-	}
 	r := value.Replacement{Stored: v.Data, JSON: x.Value, Given: a.data, Reset: "var " + name + " " + v.Type}
 	r.Options.Methods, r.Options.Gaps = declaredMethods(items), a.gaps
-	return r.Check(hasMarks)
+	return r.Check(hasMarks(items))
+}
+
+// hasMarks reports whether a namespace holds a type without its JSON methods.
+func hasMarks(items Items) bool {
+	for key := range items {
+		if strings.HasPrefix(key, item.DeclPrefix) && strings.HasSuffix(key, value.InGoForm) {
+			return true
+		}
+	}
+	return false
 }
 
 // MayHaveGaps reports whether JSON can lack a part of a variable. Given.Set then needs its whole item, of which

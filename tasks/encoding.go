@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,27 +11,28 @@ import (
 	"sync"
 
 	"farm/api"
-	"farm/internal/chunk"
 	"farm/namespace/value"
 )
 
-// sentValue is a value on its way to one or more variables.
+// sentValue is a value on its way to one or more variables. Their sets can run at the same time.
 type sentValue struct {
-	data []byte // JSON or a unit
-	unit bool
-	mode value.Mode
+	data     []byte // JSON or a unit
+	unit     bool
+	mode     value.Mode
+	strict   bool // see api.SetKey
+	isShared bool // it goes to several namespaces
 
-	// If the value travels in chunks:
-	manifest *api.Manifest
-	chunks   []chunk.Chunk
+	prepared sync.Map // from a form to its *preparedItem
+	hashed   sync.Once
+	hash     [sha256.Size]byte // of data, for a set with an ID
+	split    sync.Once
+	asGiven  upload // of data, if the leader converts it
 }
 
-// fill adds the value to a request.
-func (x *sentValue) fill(q *api.SetKey) {
-	q.Unit, q.Mode, q.Parts = x.unit, uint32(x.mode), x.manifest
-	if x.manifest == nil {
-		q.Json = x.data
-	}
+// describe adds the variable and the kind of the value to a request.
+func (x *sentValue) describe(q *api.SetKey, namespace, key string) {
+	q.Namespace, q.Key = namespace, key
+	q.Unit, q.Mode, q.Strict = x.unit, uint32(x.mode), x.strict
 }
 
 // encode encodes a Go value for any call that sets variables.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -36,9 +37,34 @@ func (c *Client) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	return c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
 }
 
-// uploadValue uploads a value that has more than maxPlain bytes. Later calls for the same value send only the chunks
-// that have expired, and can run at the same time.
-func (c *Client) uploadValue(ctx context.Context, x *sentValue, maxPlain int) error {
+// upload is a value in chunks for one or more sets.
+type upload struct {
+	manifest *api.Manifest
+	chunks   []chunk.Chunk
+
+	mu     sync.Mutex
+	isSent bool
+}
+
+func (u *upload) setChunks(m chunk.Manifest, chunks []chunk.Chunk) {
+	u.manifest, u.chunks = transfer.EncodeManifest(&m), chunks
+}
+
+// send uploads the chunks. Further calls wait for the first one, and then send only the chunks that have expired.
+func (u *upload) send(ctx context.Context, c *Client) error {
+	u.mu.Lock()
+	if u.isSent {
+		u.mu.Unlock()
+		return c.uploadChunks(ctx, u.chunks)
+	}
+	defer u.mu.Unlock()
+	err := c.uploadChunks(ctx, u.chunks)
+	u.isSent = err == nil
+	return err
+}
+
+// checkSize returns ErrLimit for a value that is too large for a set.
+func (x *sentValue) checkSize() error {
 	limit := MaxSetBytes
 	if x.unit {
 		limit = MaxItemBytes
@@ -46,11 +72,22 @@ func (c *Client) uploadValue(ctx context.Context, x *sentValue, maxPlain int) er
 	if len(x.data) > limit {
 		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(x.data), limit)
 	}
-	if x.manifest == nil && len(x.data) > maxPlain {
-		m, chunks := transfer.Split(x.data)
-		x.manifest, x.chunks = transfer.EncodeManifest(&m), chunks
+	return nil
+}
+
+// addValue adds a value to a request as it was given. It uploads a large one first.
+func (c *Client) addValue(ctx context.Context, x *sentValue, q *api.SetKey) error {
+	maxPlain := maxPlainSet
+	if x.isShared {
+		maxPlain = maxPlainPush
 	}
-	return c.uploadChunks(ctx, x.chunks)
+	if len(x.data) <= maxPlain {
+		q.Json = x.data
+		return nil
+	}
+	x.split.Do(func() { x.asGiven.setChunks(transfer.Split(x.data)) })
+	q.Parts = x.asGiven.manifest
+	return x.asGiven.send(ctx, c)
 }
 
 // importItems returns the items for an import. It uploads large ones first.

@@ -33,10 +33,11 @@ func (n *Namespace) WithID(id string) *Namespace {
 
 // nameChange gives a set the ID by which the farm finds its earlier call. The ID has two parts: the
 // first stands for the request, and the second for the value. The farm refuses a second value.
-func (n *Namespace) nameChange(q *api.SetKey, value []byte) {
+func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
+	x.hashed.Do(func() { x.hash = sha256.Sum256(x.data) })
 	q.Name = n.id
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
-	q.Id = fmt.Sprintf("%s%.12x", q.Request, sha256.Sum256(value))
+	q.Id = fmt.Sprintf("%s%.12x", q.Request, x.hash)
 }
 
 // gatherSets returns a context that collects the outcomes of a named set in one or several namespaces.
@@ -55,8 +56,7 @@ func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell fu
 }
 
 // setOnce makes a set with the ID of the namespace, and reports a skip or a conflict.
-func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey, value []byte) error {
-	n.nameChange(q, value)
+func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey) error {
 	ctx, tell := gatherSets(ctx, n.id, q.Key)
 	defer tell()
 	t, err := n.change(ctx, "set "+q.Key+" in", &api.Call{Op: &api.Call_Set{Set: q}})

@@ -16,6 +16,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
+	"farm/namespace/form"
 	"farm/namespace/value"
 )
 
@@ -88,7 +89,7 @@ func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode v
 	}
 	x, err := encode(v, mode)
 	if err != nil {
-		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+		return n.setError(key, err)
 	}
 	return n.setValue(ctx, key, x, &api.SetKey{})
 }
@@ -97,12 +98,23 @@ func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode v
 // tasks of the namespace. Errors include ErrLimit, and ErrInvalid if the variable's type has no place for a key, if an
 // array has another length, or if the set would clear data about which the JSON says nothing, such as an unexported field.
 func (n *Namespace) SetJSON(ctx context.Context, key string, value json.RawMessage) error {
-	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{Strict: true})
+	return n.setValue(ctx, key, &sentValue{data: value, strict: true}, &api.SetKey{})
 }
 
 // SetJSONData is SetJSON for the content of a data file. Like encoding/json, it ignores the keys that have no place.
 func (n *Namespace) SetJSONData(ctx context.Context, key string, value json.RawMessage) error {
 	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{})
+}
+
+// JSONSetter returns a function like [Namespace.SetJSON] for one value, which it converts and uploads only once for all
+// namespaces. With isData, the function is like [Namespace.SetJSONData].
+//
+// It serves farm's own tools. Other programs have [Var.Push].
+func JSONSetter(value json.RawMessage, isData bool) func(ctx context.Context, n *Namespace, key string) error {
+	x := &sentValue{data: value, strict: !isData}
+	return func(ctx context.Context, n *Namespace, key string) error {
+		return n.setValue(ctx, key, x, &api.SetKey{})
+	}
 }
 
 // changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
@@ -115,7 +127,7 @@ func (n *Namespace) changeID(request, key string, value json.RawMessage) string 
 // change. While farm keeps the task of the first call, a repetition has no effect, even if the variable has changed since.
 // The same request with another key or value is ErrConflict.
 func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
-	q := &api.SetKey{Id: n.changeID(request, key, value), Strict: true}
+	q := &api.SetKey{Id: n.changeID(request, key, value)}
 	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the task of an earlier release can have this ID, without a request
 	case errors.Is(err, ErrNotFound):
 		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
@@ -123,7 +135,7 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 	case err != nil:
 		return err
 	}
-	return n.setValue(ctx, key, &sentValue{data: value}, q)
+	return n.setValue(ctx, key, &sentValue{data: value, strict: true}, q)
 }
 
 // setValue sets a variable. q has the options.
@@ -131,18 +143,38 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 	if err := n.check(); err != nil {
 		return err
 	}
-	if err := n.c.uploadValue(ctx, x, maxPlainSet); err != nil {
-		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+	if err := x.checkSize(); err != nil {
+		return n.setError(key, err)
 	}
-	x.fill(q)
-	q.Namespace, q.Key = n.name, key
-	if q.Id == "" && n.id != "" {
-		return n.setOnce(ctx, q, x.data)
-	}
-	if q.Id == "" {
+	x.describe(q, n.name, key)
+	switch {
+	case q.Id != "":
+	case n.id != "":
+		n.nameChange(q, x)
+	default:
 		q.Id = NewID()
 	}
-	return n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
+	if len(x.data) >= chunk.LargeBytes {
+		if err := n.setPrepared(ctx, x, q); !errors.Is(err, form.ErrNeedsLeader) {
+			return err
+		}
+	}
+	if err := n.c.addValue(ctx, x, q); err != nil {
+		return n.setError(key, err)
+	}
+	return n.sendSet(ctx, q)
+}
+
+// sendSet sends a complete request, and waits for its effect.
+func (n *Namespace) sendSet(ctx context.Context, q *api.SetKey) error {
+	if q.Name != "" {
+		return n.setOnce(ctx, q)
+	}
+	return n.write(ctx, "set "+q.Key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
+}
+
+func (n *Namespace) setError(key string, err error) error {
+	return fmt.Errorf("set %s in %s: %w", key, n.name, err)
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in

@@ -36,17 +36,29 @@ func (v *View) share(i, length int) (from, to int) {
 
 // scatterSlice encodes all parts before it sends one, so that an invalid element changes no namespace.
 func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value) error {
+	parts, err := v.encodeParts(list, func(part reflect.Value) (*sentValue, error) { return encode(part, value.Exact) })
+	if err != nil {
+		return err
+	}
+	return v.setEach(ctx, key, func(i int) *sentValue { return parts[i] })
+}
+
+// encodeParts returns the share of a list for each namespace.
+func (v *View) encodeParts(list reflect.Value, encodePart func(reflect.Value) (*sentValue, error)) ([]*sentValue, error) {
 	parts := make([]*sentValue, len(v.names))
 	err := v.each(func(i int, _ *Namespace) (err error) {
-		parts[i], err = encode(list.Slice(v.share(i, list.Len())), value.Exact)
+		parts[i], err = encodePart(list.Slice(v.share(i, list.Len())))
 		return err
 	})
 	if err != nil {
-		return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
+		return nil, v.setNothing(err)
 	}
-	ctx, tell := gatherSets(ctx, v.id, key)
-	defer tell()
-	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, parts[i], &api.SetKey{}) })
+	return parts, nil
+}
+
+// setNothing returns the first failure in an error of the view as the failure of all its namespaces.
+func (v *View) setNothing(err error) error {
+	return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
 }
 
 // firstFailure returns the error of the first namespace in an error of a view.
@@ -59,7 +71,11 @@ func firstFailure(err error) error {
 
 // jsonArray returns a JSON array of the values.
 func jsonArray(values []json.RawMessage) json.RawMessage {
-	var b bytes.Buffer
+	size := len("[]")
+	for _, j := range values {
+		size += len(j) + len(",")
+	}
+	b := bytes.NewBuffer(make([]byte, 0, size))
 	b.WriteByte('[')
 	for i, j := range values {
 		if i > 0 {

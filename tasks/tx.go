@@ -219,7 +219,8 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 	err := tx.write("set a variable", q, func() error {
 		x, err := encode(v, mode)
 		if err == nil {
-			x.fill(q)
+			x.describe(q, n.name, key)
+			q.Json = x.data
 		}
 		return err
 	})

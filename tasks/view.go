@@ -137,17 +137,18 @@ func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
 	if errors.Is(err, ErrInvalid) {
 		return err
 	}
-	if err == nil && len(v.names) > 1 {
-		err = v.c.uploadValue(ctx, x, maxPlainPush)
+	if err != nil {
+		return v.each(func(_ int, n *Namespace) error { return n.setError(key, err) })
 	}
+	x.isShared = len(v.names) > 1
+	return v.setEach(ctx, key, func(int) *sentValue { return x })
+}
+
+// setEach sets a variable in each namespace to its value.
+func (v *View) setEach(ctx context.Context, key string, valueOf func(i int) *sentValue) error {
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
-	return v.together(ctx, func(_ int, n *Namespace) error {
-		if err != nil {
-			return fmt.Errorf("set %s in %s: %w", key, n.name, err)
-		}
-		return n.setValue(ctx, key, x, &api.SetKey{})
-	})
+	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, valueOf(i), &api.SetKey{}) })
 }
 
 // Delete removes a variable or declaration from each namespace.

@@ -145,7 +145,7 @@ func (g *rendezvousGuest) arrive(name string, err error) {
 func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
 	g := n.guest
 	if g == nil || g.hasArrived || (msg.GetSet() == nil && msg.GetDelete() == nil) {
-		return n.c.conn.Do(ctx, msg, true)
+		return n.doChange(ctx, msg)
 	}
 	early := proto.CloneOf(msg)
 	if q := early.GetSet(); q != nil {
@@ -153,7 +153,10 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 	} else {
 		early.GetDelete().Rendezvous = g.r.held.request.Id
 	}
-	r, err := n.c.conn.Do(ctx, early, true)
+	r, err := n.doChange(ctx, early)
+	if _, triesAgain := errors.AsType[otherForm](err); triesAgain {
+		return nil, err
+	}
 	if err != nil || State(r.GetTask().GetState()).Final() { // an earlier call with its ID can have made the change
 		g.arrive(n.name, err)
 		return r, err
@@ -170,7 +173,7 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 		return nil, err
 	}
 	if State(t.GetState()) == Failed { // the round can have outdated it; this call then waits for the next try
-		return n.c.conn.Do(ctx, msg, true)
+		return n.doChange(ctx, msg)
 	}
 	t.Notice = r.GetTask().GetNotice()
 	return &api.Reply{Result: &api.Reply_Task{Task: t}}, nil

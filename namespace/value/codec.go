@@ -71,6 +71,17 @@ func Encode(roots []Root, lim CodecLimits) ([]Unit, error) { return codec.Encode
 // Decode decodes a unit with a Codec that has no engine.
 func Decode(data []byte, roots []Root, lim CodecLimits) error { return codec.Decode(data, roots, lim) }
 
+// Check returns a *CorruptError unless Decode accepts a unit that a client has made. next returns its pieces in order.
+func Check(size int, next func() ([]byte, error)) error { return codec.Check(size, next) }
+
+// Types returns the beginning of a unit that describes its types. It serves as a sample of them.
+func Types(unit []byte) (sample []byte, err error) {
+	defer codec.RecoverError(&err)
+	r := codec.Reader{Data: unit}
+	r.ReadHeader()
+	return unit[:r.Offset], nil
+}
+
 // TypeString returns the type of a root as Go source.
 func TypeString(data []byte, index int) (s string, err error) { return codec.TypeString(data, index) }
 

@@ -72,6 +72,11 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 	return gotypes.Mode(m).Declare(unit, scope)
 }
 
+// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the converted value.
+func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err error) {
+	return gotypes.DeclareTypes(unit, scope)
+}
+
 // Infer converts the first root of a unit to a type that needs no declaration.
 func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	return gotypes.Mode(m).Infer(unit)

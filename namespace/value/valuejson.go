@@ -5,6 +5,7 @@ import (
 	"go/types"
 	"reflect"
 
+	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/gotypes"
 	"farm/namespace/value/internal/valuejson"
 )
@@ -128,6 +129,16 @@ func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (er
 // DecodeWithMethods is like DecodeJSON for a zero value, and calls the JSON methods of its types.
 func (opt ReadOptions) DecodeWithMethods(v reflect.Value, j []byte) (err error) {
 	return valuejson.ReadOptions(opt).DecodeWithMethods(v, j)
+}
+
+// Header returns the static header of the units that FromJSON and Convert make for a sample, or their *MethodError.
+func (opt ReadOptions) Header(sample []byte) (header []byte, err error) {
+	defer codec.RecoverError(&err)
+	pl, err := valuejson.PlanOfSample(valuejson.ReadOptions(opt), sample, 0)
+	if err != nil {
+		return nil, err
+	}
+	return pl.SingleTable().Header, nil
 }
 
 // FromUnit is Convert of the zero Mode, for any root of the sample.

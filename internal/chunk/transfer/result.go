@@ -45,7 +45,7 @@ func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 		return nil, nil, err
 	}
 	c.write(b)
-	m, parts := describe(slices.Values(c.finish()), nil)
+	m, parts := describe(slices.Values(c.finish()))
 	return EncodeManifest(&m), parts, nil
 }
 

@@ -15,7 +15,6 @@ const maxHashing = 32
 // hasher hashes the chunks of a value on all processors, and passes them on in their order.
 type hasher struct {
 	emit    func(chunk.Chunk) error
-	known   Known
 	pending []chan chunk.Chunk
 }
 
@@ -25,8 +24,7 @@ func (h *hasher) add(b []byte) error {
 		return h.emit(chunk.New(b))
 	}
 	hashed := make(chan chunk.Chunk, 1)
-	known := h.known
-	go func() { hashed <- known.chunkOf(b) }()
+	go func() { hashed <- chunk.New(b) }()
 	h.pending = append(h.pending, hashed)
 	return h.drain(min(2*runtime.GOMAXPROCS(0), maxHashing))
 }
@@ -44,8 +42,8 @@ func (h *hasher) drain(left int) error {
 }
 
 // hashAll returns a chunk for each piece.
-func hashAll(pieces func(yield func([]byte) bool), known Known) (chunks []chunk.Chunk) {
-	h := hasher{known: known, emit: func(c chunk.Chunk) error {
+func hashAll(pieces func(yield func([]byte) bool)) (chunks []chunk.Chunk) {
+	h := hasher{emit: func(c chunk.Chunk) error {
 		chunks = append(chunks, c)
 		return nil
 	}}
@@ -58,20 +56,34 @@ func hashAll(pieces func(yield func([]byte) bool), known Known) (chunks []chunk.
 
 // Split returns the same as chunk.Split, but hashes the chunks on all processors.
 func Split(value []byte) (chunk.Manifest, []chunk.Chunk) {
-	return describe(chunk.Cut(value), nil)
+	return describe(chunk.Cut(value))
 }
 
 // SplitVariable is like Split for the item of a variable.
 func SplitVariable(item []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
-	return describe(c.Cut(item), nil)
+	return describe(c.Cut(item))
+}
+
+// SplitWithHead is like SplitVariable for an item in two parts. It copies only the first chunk.
+func SplitWithHead(head, unit []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
+	return describe(func(yield func([]byte) bool) {
+		for piece := range c.Cut(unit) {
+			if head != nil {
+				piece, head = slices.Concat(head, piece), nil
+			}
+			if !yield(piece) {
+				return
+			}
+		}
+	})
 }
 
 // HashAll returns a chunk for each piece, and hashes them on all processors.
-func HashAll(pieces [][]byte) []chunk.Chunk { return hashAll(slices.Values(pieces), nil) }
+func HashAll(pieces [][]byte) []chunk.Chunk { return hashAll(slices.Values(pieces)) }
 
 // describe returns the manifest and the chunks for the pieces of a value.
-func describe(pieces func(yield func([]byte) bool), known Known) (m chunk.Manifest, chunks []chunk.Chunk) {
-	chunks = hashAll(pieces, known)
+func describe(pieces func(yield func([]byte) bool)) (m chunk.Manifest, chunks []chunk.Chunk) {
+	chunks = hashAll(pieces)
 	for _, c := range chunks {
 		m.Size += uint64(len(c.Bytes))
 		m.Chunks = append(m.Chunks, c.Hash)

@@ -203,7 +203,7 @@ var errUnreadable = errors.New("the file of a chunk is missing or damaged")
 
 // deliver checks the chunks of an answer and passes them to have. It returns the number of answered hashes. dir can be nil.
 func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (done int, err error) {
-	sent := hashAll(slices.Values(found.Parts), nil)
+	sent := hashAll(slices.Values(found.Parts))
 	inFiles := found.InFiles
 	for _, h := range asked {
 		var c chunk.Chunk

@@ -55,7 +55,7 @@ func (x *change) start() {
 		n.router.Forward(x.c)
 		return
 	}
-	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
+	largeRequest := x.q.Parts != nil || x.q.Prepared != nil || len(x.q.Json) >= chunk.LargeBytes
 	var exists, manyItems, largeNamespace bool
 	var ranAt int64
 	var other string
@@ -165,6 +165,10 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 	if headroom.IsRefusal(err) && x.awaitEarlierCall(id) {
 		return
 	}
+	if a, ok := errors.AsType[formAnswer](err); ok {
+		n.answer(x.c, &api.Reply{Seq: x.c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Unit: a.form}}})
+		return
+	}
 	n.router.Retry(x.c, err)
 }
 
@@ -252,13 +256,13 @@ func (x *change) refuse(err error) error {
 
 // patchTask returns a task that applies a change to a namespace. It commits the large values of the
 // change as chunks, and replaces them by manifests. It has the errors of change.plan.
-func (n *Service) patchTask(ns string, d *scheduler.Delta, known transfer.Known) (*scheduler.Submit, error) {
+func (n *Service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
 	for _, it := range d.Put {
 		if size := len(it.Value); size > scheduler.MaxValueBytes {
 			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
 		}
 	}
-	if err := n.values.MoveToChunks(n.life.Ctx, ns, d, known); err != nil {
+	if err := n.values.MoveToChunks(n.life.Ctx, ns, d); err != nil {
 		return nil, err
 	}
 	if !d.HasChunks() {
@@ -294,5 +298,5 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	}
 	delta := values.DeltaOf(d)
 	delta.At = version + 1
-	return n.patchTask(x.q.Namespace, &delta, nil)
+	return n.patchTask(x.q.Namespace, &delta)
 }

@@ -72,7 +72,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		if !n.checkImport(c, q, &change) {
 			return
 		}
-		task, err := n.patchTask(q.GetNamespace(), &change, nil)
+		task, err := n.patchTask(q.GetNamespace(), &change)
 		if err != nil {
 			n.router.Retry(c, err)
 			return

@@ -3,14 +3,12 @@ package service
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
@@ -22,12 +20,16 @@ import (
 // MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can be as large as a variable.
 const MaxSetBytes = 64 << 20
 
-// maxPlannedBytes limits the large values whose sets are planned at the same time, because a plan holds several copies of its value.
-// plannedParts lowers that limit to a part of the memory of a small node.
+// maxPlannedBytes limits the large values that the leader converts at the same time, because it holds several copies of each.
+// They come from clients of release 0.11, or do not fit their form (see package form). plannedParts lowers that limit to a
+// part of the memory of a small node.
 const maxPlannedBytes, plannedParts = 64 << 20, 64
 
 // planSet plans to set a variable.
 func (x *change) planSet() (*scheduler.Submit, error) {
+	if x.q.Prepared != nil {
+		return x.planPrepared()
+	}
 	n := x.n
 	text, err := givenText(x.q)
 	if err != nil {
@@ -41,47 +43,53 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		}
 		defer endTurn()
 	}
-	var list, withFunctions values.ItemList
-	now := content{items: namespace.Items{}}
-	n.store.FSM.View(func(s *scheduler.State) {
-		now.version = versionOf(s, x.q.Namespace)
-		now.busy = isBusy(s, x.q.Namespace) || x.q.Rendezvous != ""
-		now.takesEngine = takesEngine(s, x.q.Namespace)
-		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
-		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
-			withFunctions = variablesWithFunctions(s, x.q.Namespace, x.q.Key)
-		}
-		list = append(list, declarations(s, x.q.Namespace)...)
-	})
-	now.stored = list
-	needed := min(list.ChunkedBytes(), chunk.MaxBytes)
-	compares := x.comparesJSON(list)
-	if compares {
-		needed = list.ChunkedBytes()
-	}
-	release, err := n.values.ReserveMemory(uploaded + needed)
+	now, release, err := x.loadContent(uploaded)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	text.Value, now.uploaded, err = n.values.LoadUpload(text)
-	if errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err) || headroom.IsRefusal(err) {
-		return nil, err
+	if text.Value, err = n.values.LoadItem(text); err != nil {
+		return nil, x.uploadError(err)
 	}
-	if err != nil {
-		return nil, x.refuse(fmt.Errorf("the value was not sent, or has expired: %w", err))
+	return x.planWith(now, text.Value)
+}
+
+// loadContent loads what a set needs of its namespace. It reserves the memory for that, and for further bytes.
+func (x *change) loadContent(further int64) (now *content, release func(), err error) {
+	n := x.n
+	var withFunctions values.ItemList
+	now = &content{items: namespace.Items{}}
+	n.store.FSM.View(func(s *scheduler.State) {
+		now.version = versionOf(s, x.q.Namespace)
+		now.busy = isBusy(s, x.q.Namespace) || x.q.Rendezvous != ""
+		now.takesEngine = takesEngine(s, x.q.Namespace)
+		list, _ := variableItems(s, x.q.Namespace, x.q.Key)
+		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
+			withFunctions = variablesWithFunctions(s, x.q.Namespace, x.q.Key)
+		}
+		now.stored = append(list, declarations(s, x.q.Namespace)...)
+	})
+	needed := min(now.stored.ChunkedBytes(), chunk.MaxBytes)
+	compares := x.comparesJSON(now.stored)
+	if compares {
+		needed = now.stored.ChunkedBytes()
 	}
-	for _, it := range list {
+	if release, err = n.values.ReserveMemory(further + needed); err != nil {
+		return nil, nil, err
+	}
+	for _, it := range now.stored {
 		if now.items[it.Key], err = x.loadReplaced(it, compares); err != nil {
-			return nil, err
+			release()
+			return nil, nil, err
 		}
 	}
 	for _, it := range withFunctions {
 		if now.items[it.Key], err = n.values.LoadHead(it); err != nil {
-			return nil, err
+			release()
+			return nil, nil, err
 		}
 	}
-	return x.planWith(&now, text.Value)
+	return now, release, nil
 }
 
 // comparesJSON reports whether a set needs all of the old value. JSON can only repeat the values of marked types, and must
@@ -95,7 +103,7 @@ func (x *change) comparesJSON(list values.ItemList) bool {
 		beginning, err := x.n.values.LoadReplaced(it) // loadReplaced reports the error
 		return err == nil && namespace.MayHaveGaps(beginning)
 	}
-	return !x.q.Unit && list.ChunkedBytes() <= MaxSetBytes && slices.ContainsFunc(list, needsWhole)
+	return !x.q.Unit && x.q.Prepared == nil && list.ChunkedBytes() <= MaxSetBytes && slices.ContainsFunc(list, needsWhole)
 }
 
 // loadReplaced loads an item for a set. Of a lost variable it returns only the beginning, so that a set can replace it.
@@ -134,34 +142,50 @@ type content struct {
 	busy    bool            // earlier tasks can change the items before a set has its turn
 	stored  values.ItemList // has the manifest of a large variable, of which items has only the beginning
 
-	uploaded    transfer.Known // chunks of the new value, if it is large
-	takesEngine bool           // the default engine of a set applies
+	takesEngine bool // the default engine of a set applies
 }
 
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
 // that the next change can be planned before this one is applied.
 func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
+	return x.planGiven(now, x.given(now, text), nil)
+}
+
+// given returns the value of the request for package namespace.
+func (x *change) given(now *content, text []byte) namespace.Given {
 	given := values.GivenBy(x.q, text, func(notice string) { x.notice = notice })
 	given.HasVariable, given.Variables = x.hasVariable, x.variables
-	if now.takesEngine { // delta.At below ensures that the namespace is still empty when the set applies
+	if now.takesEngine { // Delta.At ensures that the namespace is still empty when the set applies
 		given.Engine = x.q.DefaultEngine
 	}
+	return given
+}
+
+// planGiven is planWith for any value. prepared is nil, or the manifest of an item of which given has only the beginning.
+func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.Manifest) (*scheduler.Submit, error) {
 	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)
-	if errors.Is(err, namespace.ErrReadsItself) {
+	switch {
+	case errors.Is(err, namespace.ErrReadsItself):
 		return x.planByWorker(given)
-	}
-	if err != nil {
+	case errors.Is(err, namespace.ErrOtherForm):
+		return nil, formAnswer{given.Form(now.items, x.q.Key)}
+	case err != nil:
 		return nil, x.refuse(err)
 	}
 	old := now.items["v/"+x.q.Key]
-	switch {
-	case now.busy && d.Empty(): // the variable has this value now, but an earlier task may change it
+	if d.Empty() && (now.busy || prepared != nil) { // an earlier task may change the value, or only its beginning is the same
 		d.Put = map[string][]byte{"v/" + x.q.Key: old}
-	case !now.busy && x.n.values.Unchanged(now.stored, d):
+	}
+	if !now.busy && x.n.values.Unchanged(now.stored, d, prepared) {
 		d = namespace.Delta{}
 	}
 	delta := values.DeltaOf(d)
+	for i, it := range delta.Put {
+		if prepared != nil && namespace.IsVariable(it.Key) {
+			delta.Put[i] = scheduler.Item{Key: it.Key, Manifest: prepared}
+		}
+	}
 	if old != nil {
 		// The change also fits if the variable gets another value of the same type first.
 		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), scheduler.Item{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)})
@@ -180,7 +204,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		now.takesEngine = false
 		d.Apply(now.items)
 	}
-	return x.n.patchTask(x.q.Namespace, &delta, now.uploaded)
+	return x.n.patchTask(x.q.Namespace, &delta)
 }
 
 // onlyAdds reports whether a delta replaces and removes none of the items.

@@ -181,7 +181,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 		if err != nil { // not a conflict, because another try would fail too
 			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
 		}
-		if key := "v/" + q.Key; bytes.Equal(before[key], after[key]) && n.Unchanged(list, d) {
+		if key := "v/" + q.Key; bytes.Equal(before[key], after[key]) && n.Unchanged(list, d, nil) {
 			continue
 		}
 		*size += d.Size()

@@ -27,6 +27,7 @@ type Values struct {
 	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
 	bulkBytes    int64               // size of largeValues
 	seen         seenValues
+	checked      checkedItems
 }
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.
@@ -102,35 +103,8 @@ func (n *Values) LoadItem(it scheduler.Item) ([]byte, error) {
 	if it.Manifest == nil {
 		return it.Value, nil
 	}
-	return n.assemble(it.Manifest, func(chunk.Hash, int) {})
-}
-
-// LoadUpload is like LoadItem, but also returns the chunks of the value, for MoveToChunks.
-func (n *Values) LoadUpload(it scheduler.Item) ([]byte, transfer.Known, error) {
-	if it.Manifest == nil {
-		return it.Value, nil, nil
-	}
-	sizes := map[chunk.Hash]int{}
-	value, err := n.assemble(it.Manifest, func(h chunk.Hash, size int) { sizes[h] = size })
-	if err != nil {
-		return nil, nil, err
-	}
-	known := transfer.Known{}
-	offset := 0
-	for _, h := range it.Manifest.Chunks {
-		known.Add(chunk.Chunk{Hash: h, Bytes: value[offset : offset+sizes[h]]})
-		offset += sizes[h]
-	}
-	return value, known, nil
-}
-
-// assemble returns a large value, and calls found for each of its distinct chunks.
-func (n *Values) assemble(m *chunk.Manifest, found func(h chunk.Hash, size int)) ([]byte, error) {
-	b, err := transfer.AssembleIfFits(*m, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return n.ReadChunks(n.ctx, hashes, func(h chunk.Hash, b []byte) {
-			found(h, len(b))
-			have(h, b)
-		})
+	b, err := transfer.AssembleIfFits(*it.Manifest, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+		return n.ReadChunks(n.ctx, hashes, have)
 	})
 	if errors.Is(err, chunk.ErrMismatch) {
 		return nil, fmt.Errorf("%w: %w", ErrChanged, err)
@@ -188,7 +162,7 @@ func (n *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items name
 }
 
 // MoveToChunks commits the large values of a change as chunks, and replaces them by manifests.
-func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta, known transfer.Known) error {
+func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
 	inlineBytes := uint64(0) // bytes of the namespace that are not in chunks
 	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Namespace(ns); x != nil {
@@ -203,7 +177,7 @@ func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta
 		if !large {
 			continue
 		}
-		m, parts := known.Split(c.Put[i].Value)
+		m, parts := transfer.Split(c.Put[i].Value)
 		hashes, _ := n.needed(ctx, m.Chunks)
 		needed := slices.DeleteFunc(parts, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
 		if err := n.CommitChunks(ctx, "", needed); err != nil {

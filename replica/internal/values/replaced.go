@@ -27,12 +27,20 @@ func (n *Values) LoadReplaced(it scheduler.Item) ([]byte, error) {
 }
 
 // Unchanged reports whether a delta only gives a large variable of a list the value that it has, and that value is intact.
-// Package namespace cannot notice this with the result of LoadReplaced.
-func (n *Values) Unchanged(list ItemList, d namespace.Delta) bool {
+// Package namespace cannot notice this with the result of LoadReplaced. prepared is nil, or the value whose beginning the delta has.
+func (n *Values) Unchanged(list ItemList, d namespace.Delta, prepared *chunk.Manifest) bool {
 	if len(d.Put) != 1 || len(d.Delete) > 0 {
 		return false
 	}
-	return slices.ContainsFunc(list, func(it scheduler.Item) bool { return it.Manifest != nil && n.hasContent(it.Manifest, d.Put[it.Key]) })
+	return slices.ContainsFunc(list, func(it scheduler.Item) bool {
+		switch {
+		case it.Manifest == nil || d.Put[it.Key] == nil:
+			return false
+		case prepared != nil:
+			return n.areEqual(prepared, it.Manifest)
+		}
+		return n.hasContent(it.Manifest, d.Put[it.Key])
+	})
 }
 
 // hasContent compares a large value with some bytes, one chunk at a time.

@@ -116,12 +116,9 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 // runSet sets a variable in all namespaces of a selection. isData permits keys that have no place in the variable.
 func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
 	sets := &rerun.Sets{ID: id, Variable: key}
+	set := tasks.JSONSetter(v.JSON, isData && !v.Strict)
 	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
-		set := n.WithID(id).SetJSON
-		if isData && !v.Strict {
-			set = n.WithID(id).SetJSONData
-		}
-		if err := set(ctx, key, v.JSON); !sets.Refuses(n.Name()) {
+		if err := set(ctx, n.WithID(id), key); !sets.Refuses(n.Name()) {
 			return err
 		}
 		return nil // endSets reports all conflicts together

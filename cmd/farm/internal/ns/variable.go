@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -21,7 +22,7 @@ func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, ke
 	if err != nil {
 		return err
 	}
-	if regular && !o.Preview && o.IsJSON() { // its mistakes do not depend on the type, so find them before connecting
+	if regular && !o.Preview && o.IsJSON() && areShort(o.Paths) { // its mistakes do not depend on the type, so find them before connecting
 		for _, err := range o.Records(false) {
 			if err = cmp.Or(err, context.Cause(c.Context)); err != nil {
 				return err
@@ -49,6 +50,18 @@ func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, ke
 		a.io.Message("the preview does not use the type of %s: %v", key, err)
 	}
 	return do(nil, typ)
+}
+
+// areShort reports whether it costs less to read some files twice than to start a farm in vain.
+func areShort(paths []string) bool {
+	const shortBytes = 1 << 20
+	var total int64
+	for _, path := range paths {
+		if st, err := os.Stat(path); err == nil {
+			total += st.Size()
+		}
+	}
+	return total <= shortBytes
 }
 
 // variableType returns the type of a variable in the first namespace of a selection, or nil if

@@ -72,6 +72,9 @@ func OrNull(j []byte) []byte {
 
 // MayLack reports whether the JSON of a value has what encoding/json writes for data that it cannot show: an empty
 // object, or the replacement for invalid UTF-8.
-func MayLack(j []byte) bool {
-	return bytes.Contains(j, []byte("{}")) || bytes.Contains(j, []byte(`\ufffd`)) || bytes.Contains(j, []byte("\ufffd"))
+func MayLack(j []byte) bool { return bytes.Contains(j, []byte("{}")) || HasReplacement(j) }
+
+// HasReplacement reports whether a JSON text has the replacement for invalid UTF-8.
+func HasReplacement(j []byte) bool {
+	return bytes.Contains(j, []byte(`\ufffd`)) || bytes.Contains(j, []byte("\ufffd"))
 }

@@ -98,6 +98,8 @@ type decoder struct {
 	retyped  bool       // the data describes some type or message in an earlier form
 	layouts  layouts    // for mayRefer
 
+	recordKeys []string // of the last map[string]any
+
 	blankBytes int // the memory that blank has returned
 
 	// atEnd has the changes that need the content of all objects. They get the decoder as an argument, because a closure over
@@ -297,6 +299,8 @@ func (d *decoder) commonMap(o *Object, m reflect.Value) bool {
 		})
 	case reflect.TypeFor[map[string]bool]():
 		fillMap(d, o.Count, *(*map[string]bool)(p), d.Bool)
+	case reflect.TypeFor[map[string]any]():
+		return d.record(o, *(*map[string]any)(p))
 	default:
 		return false
 	}

@@ -26,6 +26,14 @@ func Grow[T any](list []T, n int) []T {
 	return list
 }
 
+// GrowTwice is growIfFull for a node.
+func GrowTwice[T any](list []T) []T {
+	if len(list) < cap(list) {
+		return list
+	}
+	return Grow(list, max(len(list), 4))
+}
+
 // growIfFull doubles the capacity of a full list. append adds only a quarter to a long list, and so leaves four times its
 // size as garbage.
 func growIfFull[T any](list []T) []T {

@@ -15,7 +15,7 @@ func ChangedLength(data []byte, t types.Type) (changed *ChangedError) {
 			return
 		}
 		c := lengthCheck{descs: r.ReadTypes(nil, r.Int()), seen: map[comparedTypes]bool{}}
-		r.checkTypes(c.descs)
+		r.checkTypes(c.descs, len(r.Data))
 		if root := r.Int(); root < len(c.descs) {
 			changed = c.compare(root, t, "")
 		}

@@ -260,8 +260,8 @@ func (r *Reader) readType() TypeDesc {
 }
 
 // checkTypes checks that all mentioned types exist and that no type contains itself in place. It
-// computes the least size of encoded values.
-func (r *Reader) checkTypes(descs []TypeDesc) {
+// computes the least size of encoded values, which is limit+1 for all types that need more than limit bytes.
+func (r *Reader) checkTypes(descs []TypeDesc, limit int) {
 	ok := func(i int) {
 		if i >= len(descs) {
 			r.Fail("type number out of range")
@@ -276,12 +276,12 @@ func (r *Reader) checkTypes(descs []TypeDesc) {
 		}
 	}
 	for i := range descs {
-		r.leastSize(descs, i, 0)
+		r.leastSize(descs, i, 0, limit)
 	}
 }
 
 // leastSize returns the least size of an encoded value of type i, in bytes.
-func (r *Reader) leastSize(descs []TypeDesc, i, depth int) int {
+func (r *Reader) leastSize(descs []TypeDesc, i, depth, limit int) int {
 	d := &descs[i]
 	if d.state == visited {
 		return d.MinSize
@@ -292,17 +292,16 @@ func (r *Reader) leastSize(descs []TypeDesc, i, depth int) int {
 	d.state = visiting
 	switch d.Kind {
 	case Array:
-		e := r.leastSize(descs, d.Elem, depth+1)
-		if e > 0 && d.Len > len(r.Data)/e {
-			e = len(r.Data) + 1 // more than the data has
-			d.MinSize = e
+		e := r.leastSize(descs, d.Elem, depth+1, limit)
+		if e > 0 && d.Len > limit/e {
+			d.MinSize = limit + 1
 			break
 		}
 		d.MinSize, d.Fixed = d.Len*e, descs[d.Elem].Fixed
 	case Struct:
 		d.Fixed = true
 		for _, f := range d.Fields {
-			d.MinSize = min(d.MinSize+r.leastSize(descs, f.Type, depth+1), len(r.Data)+1)
+			d.MinSize = min(d.MinSize+r.leastSize(descs, f.Type, depth+1, limit), limit+1)
 			d.Fixed = d.Fixed && descs[f.Type].Fixed
 		}
 	case Float32:

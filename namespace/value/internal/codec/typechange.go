@@ -40,7 +40,7 @@ func (d *decoder) oldRootPlans(now []*Plan) []*Plan {
 		d.wrongType(now[0].ID)
 	}
 	descs := r.ReadTypes(nil, r.Int())
-	r.checkTypes(descs)
+	r.checkTypes(descs, len(r.Data))
 	e := oldTypePlanner{r: &r, descs: descs, plans: map[oldTypeKey]*Plan{}}
 	out := make([]*Plan, len(now))
 	for i, pl := range now {

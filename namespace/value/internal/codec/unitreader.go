@@ -9,7 +9,10 @@ type UnitReader struct {
 }
 
 // ReadHeader reads all type descriptions and the types of the roots.
-func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) {
+func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) { return r.readHeader(len(r.Data)) }
+
+// readHeader is ReadHeader with the limit of checkTypes.
+func (r *Reader) readHeader(limit int) (descs []TypeDesc, roots []int) {
 	if v := r.Byte(); v != formatVersion {
 		r.Fail("it has format version %d, and this farm reads version %d", v, formatVersion)
 	}
@@ -26,7 +29,7 @@ func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) {
 		r.Fail("no roots")
 	}
 	descs = r.ReadTypes(descs, r.Int())
-	r.checkTypes(descs)
+	r.checkTypes(descs, limit)
 	return descs, roots
 }
 

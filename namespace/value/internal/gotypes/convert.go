@@ -48,7 +48,7 @@ func (c *converter) convertLike(sample []byte, index int, unit []byte, opt value
 	if err := checkWrittenForm(opt, p, to); err != nil {
 		return nil, err
 	}
-	c.strict = opt.Strict
+	c.strict, c.bitwise = opt.Strict, opt.Strict && c.mode == Exact
 	return c.root(p, to), nil
 }
 
@@ -130,6 +130,7 @@ func (c *converter) unit(table *codec.TypeTable, header []byte) []byte {
 type converter struct {
 	mode    Mode
 	strict  bool // refuse unknown fields even if they are zero, and too few elements for an array
+	bitwise bool // see bitwiseNumber
 	dynamic *codec.TypeTable
 	out     []byte
 	objects []convertedObject
@@ -276,7 +277,7 @@ func (c *converter) put(b []byte) {
 func (c *converter) value(p part, to *codec.Plan) {
 	c.out = codec.GrowBuffer(c.out, 0)
 	if !p.exists() {
-		b := valuejson.Builder{Tree: &valuejson.Tree{}}
+		b := valuejson.Builder{JSON: &valuejson.Document{}}
 		c.withJSON(func() { b.Zero(to) })
 		c.put(b.Out)
 		return
@@ -316,6 +317,10 @@ func (c *converter) withoutPointers(p part) part {
 func (c *converter) direct(p part, to *codec.Plan) {
 	isJSON := valuejson.HoldsJSON(p.desc()) || valuejson.IsRawMessage(to) || valuejson.IsNumber(to)
 	switch {
+	case c.bitwise && isNumberKind(p.kind()):
+		c.bitwiseNumber(p, to)
+	case c.bitwise && p.isList() && (isJSON || (to.Kind != codec.Slice && to.Kind != codec.Array)): // bytes are no base64
+		c.fail("a %s does not fit %s", codec.ShortID(p.plan()), valuejson.DescribeType(to))
 	case isJSON && p.plan().ID != to.ID:
 		c.byText(p, to)
 	case c.convertsByNumbers(p, to):
@@ -358,8 +363,8 @@ func (c *converter) byText(p part, to *codec.Plan) {
 	}
 	var unit []byte
 	c.withJSON(func() {
-		b := valuejson.Builder{Tree: valuejson.ParseFromGo(p.jsonFor(to.Type)), Options: valuejson.ReadOptions{Strict: c.strict}}
-		if b.Tree.IsNull(0) && !valuejson.AcceptsNull(to.Kind) {
+		b := valuejson.Builder{JSON: valuejson.ParseFromGo(p.jsonFor(to.Type)), Options: valuejson.ReadOptions{Strict: c.strict}}
+		if b.JSON.IsNull(b.JSON.Root) && !valuejson.AcceptsNull(to.Kind) {
 			c.fail("null does not fit %s", valuejson.DescribeType(to))
 		}
 		unit = b.Unit(to.SingleTable())
@@ -535,7 +540,7 @@ func (c *converter) key(p part, to *codec.Plan, hasText bool) []byte {
 }
 
 func (c *converter) keyFromText(text string, to *codec.Plan) (key []byte) {
-	b := valuejson.Builder{Tree: &valuejson.Tree{}, Dynamic: c.dynamic}
+	b := valuejson.Builder{JSON: &valuejson.Document{}, Dynamic: c.dynamic}
 	c.withJSON(func() { key = b.KeyFromText(to, text) })
 	return key
 }

@@ -112,3 +112,52 @@ func (c *converter) integer(bits uint64, k codec.Kind) {
 		c.out = binary.AppendVarint(c.out, int64(bits))
 	}
 }
+
+func isComplexKind(k codec.Kind) bool { return k == codec.Complex64 || k == codec.Complex128 }
+func isNumberKind(k codec.Kind) bool  { return isReal(k) || isComplexKind(k) }
+
+// componentKind returns the kind of the real and the imaginary part of a complex kind.
+func componentKind(k codec.Kind) codec.Kind { return k - codec.Complex64 + codec.Float32 }
+
+// bitwiseNumber writes a number of an array, for the mode Exact with ReadOptions.Strict. Such a number was never written
+// in decimal digits, so only its binary value counts: the float32 0.1 is the float64 0.10000000149, and -0 is no integer.
+func (c *converter) bitwiseNumber(p part, to *codec.Plan) {
+	var re, im float64
+	fits := true
+	switch k := p.kind(); {
+	case isComplexKind(k):
+		r := p.read()
+		re, im = r.Float(componentKind(k)), r.Float(componentKind(k))
+	case isFloatKind(k):
+		re = p.read().Float(k)
+	case isIntegerKind(to.Kind):
+		c.number(p, to)
+		return
+	default:
+		re, fits = p.asFloat()
+	}
+	hasOnlyRealPart := math.Float64bits(im) == 0
+	switch {
+	case isComplexKind(to.Kind):
+		fits = fits && c.bitwiseFloat(re, componentKind(to.Kind)) && c.bitwiseFloat(im, componentKind(to.Kind))
+	case isFloatKind(to.Kind):
+		fits = fits && hasOnlyRealPart && c.bitwiseFloat(re, to.Kind)
+	case isIntegerKind(to.Kind) && isFloatKind(p.kind()) && (re != 0 || !math.Signbit(re)):
+		c.number(p, to)
+	default:
+		fits = false
+	}
+	if !fits {
+		c.fail("the number %s does not fit %s", p.json(), valuejson.DescribeType(to))
+	}
+}
+
+// bitwiseFloat writes a float of a kind, and reports whether it has kept its value.
+func (c *converter) bitwiseFloat(f float64, k codec.Kind) bool {
+	if k == codec.Float64 {
+		c.out = binary.LittleEndian.AppendUint64(c.out, math.Float64bits(f))
+		return true
+	}
+	c.out = binary.LittleEndian.AppendUint32(c.out, math.Float32bits(float32(f)))
+	return float64(float32(f)) == f || math.IsNaN(f)
+}

@@ -1,6 +1,7 @@
 package gotypes
 
 import (
+	"bytes"
 	"fmt"
 	"go/token"
 	"hash/crc32"
@@ -30,19 +31,41 @@ type TypeScope interface {
 func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
 	p := openRoot(unit, 0, valuejson.MarshalOptions{})
+	root, err := declare(p.plan(), scope)
+	if err != nil {
+		return nil, "", err
+	}
+	return m.convert(p, root.plan), root.source, nil
+}
+
+// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the converted value.
+func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err error) {
+	defer codec.RecoverError(&err)
+	own, err := valuejson.PlanOfSample(valuejson.ReadOptions{}, unit, 0)
+	if err != nil {
+		return nil, "", err
+	}
+	root, err := declare(own, scope)
+	if err != nil {
+		return nil, "", err
+	}
+	return root.plan.SingleTable().Header, root.source, nil
+}
+
+func declare(own *codec.Plan, scope TypeScope) (root declaredType, err error) {
 	d := declarer{scope: scope, named: map[*codec.Plan]declaredType{}, owners: map[string]*codec.Plan{}}
-	root := d.translate(p.plan(), "")
+	root = d.translate(own, "")
 	for _, t := range d.declared {
 		if err := scope.Declare(t.plan.Name, t.source); err != nil {
-			return nil, "", err
+			return root, err
 		}
 		for _, marked := range marksOf(d.owners[t.plan.Name], t.plan.Name) {
 			if err := scope.MarkGoForm(marked); err != nil {
-				return nil, "", err
+				return root, err
 			}
 		}
 	}
-	return m.convert(p, root.plan), root.source, nil
+	return root, nil
 }
 
 // declarer translates the types of another program into types of a namespace.
@@ -71,6 +94,7 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	}
 	if from.Kind != codec.Refused && codec.IsLibrary(from.Pkg) {
 		if source := d.scope.Imported(from.Pkg, from.Name); source != "" {
+			checkLibraryType(from, path)
 			return declaredType{from, source}
 		}
 	}
@@ -93,6 +117,14 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	source := d.underlying(from, to, path)
 	d.declared = append(d.declared, declaredType{to, source})
 	return d.named[from]
+}
+
+// checkLibraryType refuses a type that has the name of a known type, but another structure.
+func checkLibraryType(from *codec.Plan, path string) {
+	rt := stdType(from)
+	if rt != nil && !bytes.Equal(from.SingleTable().Header, codec.PlanOfReflect(rt).SingleTable().Header) {
+		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("the type %s has another structure in this farm", codec.ShortID(from))})
+	}
 }
 
 // freeName returns the name of a type in the namespace. The first type with a name keeps it. A type of another package

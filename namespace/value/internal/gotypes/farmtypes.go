@@ -16,7 +16,7 @@ import (
 var codecPath = reflect.TypeFor[codec.Codec]().PkgPath()
 
 // machineryPaths has the packages below this one.
-var machineryPaths = []string{codecPath, reflect.TypeFor[track.Tracker]().PkgPath(), reflect.TypeFor[valuejson.Tree]().PkgPath()}
+var machineryPaths = []string{codecPath, reflect.TypeFor[track.Tracker]().PkgPath(), reflect.TypeFor[valuejson.Document]().PkgPath()}
 
 // isCodecError reports whether a type is an error of package codec. A method can get such an error from farm, and store it.
 func isCodecError(rt reflect.Type) bool {

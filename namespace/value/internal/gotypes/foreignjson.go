@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
 )
@@ -163,7 +164,7 @@ func (r Replacement) Check(hasMarks bool) (err error) {
 		isRemoval := slices.Contains([]string{"null", "[]"}, string(bytes.TrimSpace(r.JSON)))
 		mayClear, hasMarks = !isRemoval && MayHaveGaps(r.Stored), false
 	}
-	mayGarble := bytes.Contains(r.JSON, []byte(`\ufffd`)) || bytes.Contains(r.JSON, []byte("\ufffd"))
+	mayGarble := plainjson.HasReplacement(r.JSON)
 	if !mayClear && !hasMarks && !mayGarble {
 		return nil
 	}

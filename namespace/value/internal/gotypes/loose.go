@@ -74,7 +74,8 @@ func (p part) variableType() *codec.Plan {
 	case p.isNil():
 		return valuejson.AnyPlan
 	case p.isText():
-		return valuejson.ParseFromGo(p.json()).InferType(0)
+		t := valuejson.ParseFromGo(p.json())
+		return t.InferType(t.Root)
 	case p.isBytes():
 		return bytesPlan
 	case p.isList():
@@ -99,12 +100,12 @@ func (p part) variableType() *codec.Plan {
 	return pl
 }
 
-// scalarType is valuejson.Tree.ScalarType for a resolved part. FitsFloat is false for an integer that a float64 cannot hold.
+// scalarType is valuejson.Document.ScalarType for a resolved part. FitsFloat is false for an integer that a float64 cannot hold.
 func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
 	switch k := p.kind(); {
 	case p.isText():
 		t := valuejson.ParseFromGo(p.json())
-		return t.ScalarType(0), !t.IsNumber(0) || t.FitsFloat(0)
+		return t.ScalarType(t.Root), !t.IsNumber(t.Root) || t.FitsFloat(t.Root)
 	case isIntegerKind(k):
 		_, fitsFloat = p.asFloat()
 		return valuejson.IntPlan, fitsFloat
@@ -127,10 +128,10 @@ func (p part) looseType() *codec.Plan {
 		return nil
 	case p.isText():
 		t := valuejson.ParseFromGo(p.json())
-		if t.IsNull(0) {
+		if t.IsNull(t.Root) {
 			return nil
 		}
-		return t.InterfaceType(0)
+		return t.InterfaceType(t.Root)
 	case p.isBytes():
 		return bytesPlan
 	case p.isList():

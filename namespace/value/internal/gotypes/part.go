@@ -363,8 +363,8 @@ func (p part) receivedBy(m *member) part {
 	if !m.Quoted {
 		return p
 	}
-	if t := valuejson.Parse(p.json()); t.FirstByte(0) == '"' && json.Valid([]byte(t.Text(0))) {
-		return jsonPart([]byte(t.Text(0)))
+	if t := valuejson.Parse(p.json()); t.FirstByte(t.Root) == '"' && json.Valid([]byte(t.Text(t.Root))) {
+		return jsonPart([]byte(t.Text(t.Root)))
 	}
 	return p
 }

@@ -2,6 +2,7 @@ package valuejson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
 	"encoding/base64"
 	"encoding/binary"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/internal/base/sys/headroom"
 	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
@@ -20,27 +22,36 @@ import (
 
 // Builder encodes a unit from JSON. It numbers objects and types as Encode does.
 type Builder struct {
-	Tree    *Tree
+	JSON    *Document
 	Options ReadOptions
 	Dynamic *codec.TypeTable
 	Out     []byte
 	objs    []pendingObject
-	current int // JSON node being read, for error messages
+	current Node // that is being read, for error messages
 	fields  map[*codec.Plan][]Field[*codec.Plan]
+	held    []heldType   // the types in interfaces so far; JSON leads to only a few
+	given   []givenField // stack with the fields of the structs that are being written
+	entries mapEntries
 }
 
-// absent is the node of a value that the JSON does not have. The value becomes the zero value.
-const absent = -1
+// heldType is a type with its number in the unit.
+type heldType struct {
+	plan   *codec.Plan
+	number int
+}
 
 // pendingObject is an object whose content must still be encoded.
 type pendingObject struct {
-	plan *codec.Plan
-	form codec.Form
-	vals []int    // JSON nodes, or absent
-	keys [][]byte // for a map: encoded keys, in order
-	// Alternatives to vals: encoded content, or the fields of a struct behind a pointer.
+	plan  *codec.Plan
+	other *otherContent // instead of node, unless it is nil
+	node  Node
+	count int32 // of the elements of an array; of the entries of a map once it is encoded
+	form  codec.Form
+}
+
+// otherContent is either encoded content, or the fields of a struct behind a pointer.
+type otherContent struct {
 	encoded []byte
-	n       int // number of elements in encoded
 	given   []givenField
 	level   int // depth of the struct in the paths of given
 }
@@ -48,32 +59,42 @@ type pendingObject struct {
 // Unit encodes the complete JSON as a single root, whose type is the first one in t.
 func (b *Builder) Unit(t *codec.TypeTable) []byte {
 	b.Dynamic = codec.NewTable(t)
-	b.value(t.Plans[0], 0)
+	if size := len(b.JSON.text); size >= headroom.LargeBytes { // a unit is seldom longer than its JSON
+		b.Out = codec.GrowBuffer(b.Out, size)
+	}
+	b.value(t.Plans[0], b.JSON.Root)
 	for i := 0; i < len(b.objs); i++ {
-		o := b.objs[i]
-		b.Out = codec.AppendBytes(b.Out, o.encoded)
-		if o.given != nil {
-			b.structFields(o.plan, o.given, o.level)
-		}
-		for k, v := range o.vals {
-			if o.form != codec.FormMap {
-				b.value(o.plan, v)
-				continue
+		switch o := b.objs[i]; {
+		case o.other != nil && o.other.given != nil:
+			b.structFields(o.plan, o.other.given, o.other.level)
+		case o.other != nil:
+			b.Out = codec.AppendBytes(b.Out, o.other.encoded)
+		case o.form == codec.FormMap:
+			count := b.mapBody(o.plan, o.node)
+			b.objs[i].count = int32(count)
+		case o.form == codec.FormArray:
+			for _, element := range b.JSON.each(o.node) {
+				b.value(o.plan, element)
 			}
-			b.Out = append(b.Out, o.keys[k]...)
-			b.value(o.plan.Elem, v)
+		default:
+			b.value(o.plan, o.node)
 		}
 	}
-	data := append([]byte(nil), t.Header...)
+	const usualObjectBytes = 4
+	data := codec.Grow([]byte(nil), len(t.Header)+len(b.Dynamic.Data)+usualObjectBytes*(len(b.objs)+2)+len(b.Out))
+	data = append(data, t.Header...)
 	data = binary.AppendUvarint(data, uint64(len(b.Dynamic.Plans)))
 	data = append(data, b.Dynamic.Data...)
 	data = binary.AppendUvarint(data, uint64(len(b.objs)))
+	var last heldType
 	for _, o := range b.objs {
-		i, _ := b.Dynamic.Lookup(o.plan)
-		data = append(data, byte(o.form))
-		data = binary.AppendUvarint(data, uint64(i))
+		if o.plan != last.plan {
+			last.plan = o.plan
+			last.number, _ = b.Dynamic.Lookup(o.plan)
+		}
+		data = binary.AppendUvarint(append(data, byte(o.form)), uint64(last.number))
 		if o.form != codec.FormSingle {
-			data = binary.AppendUvarint(data, uint64(len(o.vals)+o.n))
+			data = binary.AppendUvarint(data, uint64(o.count))
 		}
 	}
 	return codec.AppendBytes(data, b.Out)
@@ -81,31 +102,27 @@ func (b *Builder) Unit(t *codec.TypeTable) []byte {
 
 // fail refuses the JSON value that was read last.
 func (b *Builder) fail(format string, args ...any) {
-	jsonFail(b.Tree.path(b.current), format, args...)
+	jsonFail(b.JSON.path(b.current), format, args...)
 }
 
 // object queues an object and writes its number. Numbers begin at 1, because the root is object
 // 0.
 func (b *Builder) object(t pendingObject) {
-	b.objs = append(codec.Grow(b.objs, 1), t)
+	b.objs = append(codec.GrowTwice(b.objs), t)
 	b.Out = binary.AppendUvarint(b.Out, uint64(len(b.objs)))
 }
 
 // value encodes JSON node n as a value of a type.
-func (b *Builder) value(pl *codec.Plan, n int) {
+func (b *Builder) value(pl *codec.Plan, n Node) {
 	b.Out = codec.GrowBuffer(b.Out, 0)
-	if n == absent {
-		b.Zero(pl)
-		return
-	}
 	b.current = n
-	if b.Tree.IsNull(n) && pl.Kind != codec.Opaque && !IsRawMessage(pl) {
+	if b.JSON.IsNull(n) && pl.Kind != codec.Opaque && !IsRawMessage(pl) {
 		b.Zero(pl)
 		return
 	}
 	switch pl.Kind {
 	case codec.Bool:
-		c := b.Tree.FirstByte(n)
+		c := b.JSON.FirstByte(n)
 		b.requireFit(c == 't' || c == 'f', pl, n)
 		b.Out = codec.AppendBool(b.Out, c == 't')
 	case codec.String:
@@ -131,21 +148,21 @@ func (b *Builder) value(pl *codec.Plan, n int) {
 	case codec.Interface:
 		b.interfaceValue(pl, n)
 	case codec.Opaque:
-		b.opaque(pl, b.Tree.raw(n))
+		b.opaque(pl, b.JSON.raw(n))
 	default:
 		b.requireFit(false, pl, n)
 	}
 }
 
 // requireFit fails with a message about node n and the type unless ok is set.
-func (b *Builder) requireFit(ok bool, pl *codec.Plan, n int) {
+func (b *Builder) requireFit(ok bool, pl *codec.Plan, n Node) {
 	if !ok {
-		b.fail("%s does not fit %s", b.Tree.describe(n), DescribeType(pl))
+		b.fail("%s does not fit %s", b.JSON.describe(n), DescribeType(pl))
 	}
 }
 
 // describe returns a description of a JSON value for error messages.
-func (t *Tree) describe(n int) string {
+func (t *Document) describe(n Node) string {
 	switch t.FirstByte(n) {
 	case 'n':
 		return "null"
@@ -198,17 +215,17 @@ func IsNumber(pl *codec.Plan) bool { return pl.ID == "encoding/json.Number" }
 // IsRawMessage reports whether a type is json.RawMessage.
 func IsRawMessage(pl *codec.Plan) bool { return pl.ID == "encoding/json.RawMessage" }
 
-func (b *Builder) stringValue(pl *codec.Plan, n int) {
-	if IsNumber(pl) && b.Tree.IsNumber(n) {
-		b.Out = codec.AppendString(b.Out, string(b.Tree.raw(n)))
+func (b *Builder) stringValue(pl *codec.Plan, n Node) {
+	if IsNumber(pl) && b.JSON.IsNumber(n) {
+		b.Out = codec.AppendString(b.Out, string(b.JSON.raw(n)))
 		return
 	}
-	b.requireFit(b.Tree.FirstByte(n) == '"', pl, n)
-	s := b.Tree.Text(n)
-	if IsNumber(pl) && s != "" && !validNumber(s) {
-		b.fail("the string %q is not a number", Shorten(s))
+	b.requireFit(b.JSON.FirstByte(n) == '"', pl, n)
+	s := b.JSON.textBytes(n)
+	if IsNumber(pl) && len(s) > 0 && !validNumber(string(s)) {
+		b.fail("the string %q is not a number", Shorten(string(s)))
 	}
-	b.Out = codec.AppendString(codec.GrowBuffer(b.Out, len(s)), s)
+	b.Out = appendText(b.Out, s)
 }
 
 func validNumber(s string) bool {
@@ -219,9 +236,17 @@ func validNumber(s string) bool {
 var IntBits = map[codec.Kind]int{codec.Int: strconv.IntSize, codec.Int8: 8, codec.Int16: 16, codec.Int32: 32, codec.Int64: 64,
 	codec.Uint: strconv.IntSize, codec.Uint8: 8, codec.Uint16: 16, codec.Uint32: 32, codec.Uint64: 64, codec.Uintptr: strconv.IntSize}
 
-func (b *Builder) integer(pl *codec.Plan, n int) {
-	b.requireFit(b.Tree.IsNumber(n), pl, n)
-	out, ok := appendInteger(b.Out, pl.Kind, wholeNumber(string(b.Tree.raw(n))))
+func (b *Builder) integer(pl *codec.Plan, n Node) {
+	b.requireFit(b.JSON.IsNumber(n), pl, n)
+	raw := b.JSON.raw(n)
+	if (pl.Kind == codec.Int || pl.Kind == codec.Int64) && isInteger(raw) { // the usual case
+		i, err := strconv.Atoi(string(raw))
+		if err == nil {
+			b.Out = binary.AppendVarint(b.Out, int64(i))
+			return
+		}
+	}
+	out, ok := appendInteger(b.Out, pl.Kind, wholeNumber(string(raw)))
 	b.requireFit(ok, pl, n)
 	b.Out = out
 }
@@ -268,13 +293,13 @@ func wholeNumber(s string) string {
 }
 
 // float reads a number, or a string that Marshal writes for NaN and infinities.
-func (b *Builder) float(pl *codec.Plan, n, bits int) float64 {
-	if b.Tree.IsNumber(n) {
-		f, err := strconv.ParseFloat(string(b.Tree.raw(n)), bits)
+func (b *Builder) float(pl *codec.Plan, n Node, bits int) float64 {
+	if b.JSON.IsNumber(n) {
+		f, err := strconv.ParseFloat(string(b.JSON.raw(n)), bits)
 		b.requireFit(err == nil, pl, n)
 		return f
 	}
-	switch string(b.Tree.raw(n)) {
+	switch string(b.JSON.raw(n)) {
 	case `"NaN"`:
 		return math.NaN()
 	case `"+Inf"`:
@@ -286,8 +311,8 @@ func (b *Builder) float(pl *codec.Plan, n, bits int) float64 {
 	return 0
 }
 
-func (b *Builder) complex(pl *codec.Plan, n int) {
-	s := strings.Trim(string(b.Tree.raw(n)), `"`)
+func (b *Builder) complex(pl *codec.Plan, n Node) {
+	s := strings.Trim(string(b.JSON.raw(n)), `"`)
 	bits := 64
 	if pl.Kind == codec.Complex128 {
 		bits = 128
@@ -303,7 +328,7 @@ func (b *Builder) complex(pl *codec.Plan, n int) {
 	b.Out = binary.LittleEndian.AppendUint64(b.Out, math.Float64bits(imag(c)))
 }
 
-func (b *Builder) pointer(pl *codec.Plan, n int) {
+func (b *Builder) pointer(pl *codec.Plan, n Node) {
 	if pl.Elem.Kind == codec.Refused {
 		b.fail("a value of type %s cannot be made from JSON", DescribeType(pl.Elem))
 	}
@@ -312,22 +337,21 @@ func (b *Builder) pointer(pl *codec.Plan, n int) {
 		return
 	}
 	b.Out = append(b.Out, codec.TagWhole)
-	b.object(pendingObject{plan: pl.Elem, form: codec.FormSingle, vals: []int{n}})
+	b.object(pendingObject{plan: pl.Elem, form: codec.FormSingle, node: n})
 }
 
-func (b *Builder) slice(pl *codec.Plan, n int) {
+func (b *Builder) slice(pl *codec.Plan, n Node) {
 	switch {
 	case IsRawMessage(pl):
-		b.bytes(pl, b.Tree.raw(n))
+		b.bytes(pl, b.JSON.raw(n))
 		return
-	case pl.Elem.Kind == codec.Uint8 && b.Tree.FirstByte(n) == '"':
+	case pl.Elem.Kind == codec.Uint8 && b.JSON.FirstByte(n) == '"':
 		b.bytes(pl, b.base64(n))
 		return
 	}
-	b.requireFit(b.Tree.FirstByte(n) == '[', pl, n)
-	vals := b.Tree.children(n)
-	if b.SliceExtent(pl, len(vals)) {
-		b.object(pendingObject{plan: pl.Elem, form: codec.FormArray, vals: vals})
+	b.requireFit(b.JSON.FirstByte(n) == '[', pl, n)
+	if count := b.JSON.count(n); b.SliceExtent(pl, count) {
+		b.object(pendingObject{plan: pl.Elem, form: codec.FormArray, node: n, count: int32(count)})
 	}
 }
 
@@ -346,20 +370,20 @@ func (b *Builder) SliceExtent(pl *codec.Plan, n int) bool {
 
 func (b *Builder) bytes(pl *codec.Plan, raw []byte) {
 	if b.SliceExtent(pl, len(raw)) {
-		b.object(pendingObject{plan: pl.Elem, form: codec.FormArray, encoded: raw, n: len(raw)})
+		b.object(pendingObject{plan: pl.Elem, form: codec.FormArray, other: &otherContent{encoded: raw}, count: int32(len(raw))})
 	}
 }
 
-func (b *Builder) base64(n int) []byte {
-	raw, err := base64.StdEncoding.DecodeString(b.Tree.Text(n))
+func (b *Builder) base64(n Node) []byte {
+	raw, err := base64.StdEncoding.DecodeString(b.JSON.Text(n))
 	if err != nil {
 		b.fail("not base64: %v", err)
 	}
 	return raw
 }
 
-func (b *Builder) array(pl *codec.Plan, n int) {
-	if pl.Elem.Kind == codec.Uint8 && b.Tree.FirstByte(n) == '"' {
+func (b *Builder) array(pl *codec.Plan, n Node) {
+	if pl.Elem.Kind == codec.Uint8 && b.JSON.FirstByte(n) == '"' {
 		raw := b.base64(n)
 		if len(raw) != pl.Len {
 			b.fail("%d bytes do not fit %s", len(raw), DescribeType(pl))
@@ -367,66 +391,115 @@ func (b *Builder) array(pl *codec.Plan, n int) {
 		b.Out = append(b.Out, raw...)
 		return
 	}
-	b.requireFit(b.Tree.FirstByte(n) == '[', pl, n)
-	vals := b.Tree.children(n)
-	if b.Options.Strict && len(vals) != pl.Len {
-		b.fail("%d elements do not fit %s", len(vals), DescribeType(pl))
+	b.requireFit(b.JSON.FirstByte(n) == '[', pl, n)
+	count := b.JSON.count(n)
+	if b.Options.Strict && count != pl.Len {
+		b.fail("%d elements do not fit %s", count, DescribeType(pl))
 	}
-	for i := range pl.Len {
-		if i < len(vals) {
-			b.value(pl.Elem, vals[i])
-		} else {
-			b.Zero(pl.Elem)
-			if pl.Elem.MinSize == 0 {
-				return
-			}
+	for i, element := range b.JSON.each(n) {
+		if i == pl.Len {
+			break
+		}
+		b.value(pl.Elem, element)
+	}
+	for range pl.Len - count {
+		b.Zero(pl.Elem)
+		if pl.Elem.MinSize == 0 {
+			return
 		}
 	}
 }
 
 // mapObject reads a map from an object, or from a list of [key, value] if its keys have no text.
-func (b *Builder) mapObject(pl *codec.Plan, n int) {
-	type pair struct {
-		key []byte
-		val int
-	}
-	var pairs []pair
-	switch b.Tree.FirstByte(n) {
-	case '{':
-		items := b.Tree.children(n)
-		pairs = codec.Grow(pairs, len(items)/2)
-		for i := 0; i < len(items); i += 2 {
-			b.current = items[i+1]
-			pairs = append(pairs, pair{b.KeyFromText(pl.Key, b.Tree.Text(items[i])), items[i+1]})
+func (b *Builder) mapObject(pl *codec.Plan, n Node) {
+	c := b.JSON.FirstByte(n)
+	b.requireFit(c == '{' || c == '[', pl, n)
+	b.Out = append(b.Out, codec.TagWhole)
+	b.object(pendingObject{plan: pl, form: codec.FormMap, node: n})
+}
+
+// mapBody writes the entries of a map, and returns their number.
+func (b *Builder) mapBody(pl *codec.Plan, n Node) int {
+	e := &b.entries
+	e.begin()
+	if b.JSON.FirstByte(n) == '{' {
+		for key, value := range b.JSON.members(n) {
+			b.current = value
+			if pl.Key.Kind == codec.String {
+				e.add(appendText(e.keys, b.JSON.textBytes(key)), value)
+			} else {
+				e.add(codec.AppendBytes(e.keys, b.KeyFromText(pl.Key, b.JSON.Text(key))), value)
+			}
 		}
-	case '[':
-		for _, e := range b.Tree.children(n) {
-			kv := b.Tree.children(e)
-			b.current = e
-			if b.Tree.FirstByte(e) != '[' || len(kv) != 2 {
+	} else {
+		for _, pair := range b.JSON.each(n) {
+			b.current = pair
+			if b.JSON.FirstByte(pair) != '[' || b.JSON.count(pair) != 2 {
 				b.fail("a map must be an object or a list of [key, value]")
 			}
-			pairs = append(codec.Grow(pairs, 1), pair{b.key(pl.Key, b.Tree, kv[0]), kv[1]})
+			both := b.JSON.children(pair)
+			e.add(codec.AppendBytes(e.keys, b.key(pl.Key, b.JSON, both[0])), both[1])
 		}
-	default:
-		b.requireFit(false, pl, n)
 	}
-	slices.SortStableFunc(pairs, func(x, y pair) int { return bytes.Compare(x.key, y.key) })
-	t := pendingObject{plan: pl, form: codec.FormMap}
-	t.keys, t.vals = codec.Grow(t.keys, len(pairs)), codec.Grow(t.vals, len(pairs))
-	for i, p := range pairs {
-		if i+1 < len(pairs) && bytes.Equal(p.key, pairs[i+1].key) {
-			continue // the last of several equal keys counts
-		}
-		t.keys, t.vals = append(t.keys, p.key), append(t.vals, p.val)
+	e.sort(pl.Key)
+	for _, i := range e.order {
+		b.Out = codec.AppendBytes(b.Out, e.key(i))
+		b.value(pl.Elem, e.list[i].value)
 	}
-	b.Out = append(b.Out, codec.TagWhole)
-	b.object(t)
+	return len(e.order)
+}
+
+// mapEntries has the entries of the map that is being written. The maps inside that map come later, so all share its memory.
+type mapEntries struct {
+	keys  []byte // encoded, in the order of the text
+	list  []givenEntry
+	order []int // indexes of the entries to write
+
+	// The order belongs to these keys. The records of a table all have the same ones, so they are sorted only once.
+	sortedKeys []byte
+	sortedType *codec.Plan
+}
+
+type givenEntry struct {
+	keyStart, keyEnd int
+	value            Node
+}
+
+func (e *mapEntries) begin() { e.keys, e.list = e.keys[:0], e.list[:0] }
+
+// add adds an entry. keys is e.keys with the new key at its end.
+func (e *mapEntries) add(keys []byte, value Node) {
+	e.list = append(codec.GrowTwice(e.list), givenEntry{keyStart: len(e.keys), keyEnd: len(keys), value: value})
+	e.keys = keys
+}
+
+func (e *mapEntries) key(i int) []byte { return e.keys[e.list[i].keyStart:e.list[i].keyEnd] }
+
+// sort sets the order. The last of several equal keys counts.
+func (e *mapEntries) sort(keyType *codec.Plan) {
+	if keyType == e.sortedType && len(e.keys) > 0 && bytes.Equal(e.keys, e.sortedKeys) {
+		return
+	}
+	e.sortedType, e.sortedKeys = keyType, codec.AppendBytes(e.sortedKeys[:0], e.keys)
+	e.order = codec.Grow(e.order[:0], len(e.list))
+	for i := range e.list {
+		e.order = append(e.order, i)
+	}
+	slices.SortFunc(e.order, func(x, y int) int { return cmp.Or(bytes.Compare(e.key(x), e.key(y)), y-x) })
+	e.order = slices.CompactFunc(e.order, func(x, y int) bool { return bytes.Equal(e.key(x), e.key(y)) })
+}
+
+// appendText appends the encoding of a string.
+func appendText(out, text []byte) []byte {
+	return append(binary.AppendUvarint(codec.GrowBuffer(out, len(text)), uint64(len(text))), text...)
 }
 
 // KeyFromText encodes the key of a JSON object as a map key of a type.
 func (b *Builder) KeyFromText(pl *codec.Plan, k string) []byte {
-	quoted := func() []byte { return b.key(pl, Parse(plainjson.AppendText(nil, k)), 0) }
+	read := func(j []byte) []byte {
+		t := Parse(j)
+		return b.key(pl, t, t.Root)
+	}
 	switch {
 	case pl.Kind == codec.String:
 		return codec.AppendString(nil, k)
@@ -438,18 +511,18 @@ func (b *Builder) KeyFromText(pl *codec.Plan, k string) []byte {
 		}
 	case pl.Kind == codec.Float32, pl.Kind == codec.Float64:
 		if json.Valid([]byte(k)) {
-			return b.key(pl, Parse([]byte(k)), 0)
+			return read([]byte(k))
 		}
 	case pl.Kind == codec.Complex64, pl.Kind == codec.Complex128, pl.Kind == codec.Opaque && pl.Encoding != nil && pl.Encoding.FromJSON != nil:
-		return quoted()
+		return read(plainjson.AppendText(nil, k))
 	}
 	b.fail("the key %q does not fit %s", Shorten(k), DescribeType(pl))
 	return nil
 }
 
 // key encodes a map key separately.
-func (b *Builder) key(pl *codec.Plan, t *Tree, n int) []byte {
-	sub := Builder{Tree: t, Options: b.Options, Dynamic: codec.NewTable(b.Dynamic)}
+func (b *Builder) key(pl *codec.Plan, t *Document, n Node) []byte {
+	sub := Builder{JSON: t, Options: b.Options, Dynamic: codec.NewTable(b.Dynamic)}
 	sub.value(pl, n)
 	if len(sub.objs) > 0 || len(sub.Dynamic.Plans) > 0 {
 		b.fail("map keys of type %s cannot be made from JSON", DescribeType(pl))
@@ -463,7 +536,7 @@ func (b *Builder) key(pl *codec.Plan, t *Tree, n int) []byte {
 // givenField is a struct field that the JSON contains.
 type givenField struct {
 	*Field[*codec.Plan]
-	node int
+	node Node
 }
 
 // PlanShape returns the shape of a plan for Fields.
@@ -476,41 +549,56 @@ func PlanShape(pl *codec.Plan) Shape[*codec.Plan] {
 }
 
 // structObject reads a struct.
-func (b *Builder) structObject(pl *codec.Plan, n int) {
+func (b *Builder) structObject(pl *codec.Plan, n Node) {
 	embedded := embeddedUnmarshaler(pl)
 	fields := b.fieldsOf(pl, embedded != nil)
 	if embedded != nil { // the struct has the methods of the embedded type
 		b.structFields(pl, []givenField{{embedded, n}}, 0)
 		return
 	}
-	b.requireFit(b.Tree.FirstByte(n) == '{', pl, n)
-	var given []givenField
-	items := b.Tree.children(n)
-	for i := 0; i < len(items); i += 2 {
-		name := b.Tree.Text(items[i])
-		f := slices.IndexFunc(fields, func(f Field[*codec.Plan]) bool { return f.Name == name })
-		if f < 0 {
-			f = slices.IndexFunc(fields, func(f Field[*codec.Plan]) bool { return strings.EqualFold(f.Name, name) })
-		}
-		if f < 0 {
+	b.requireFit(b.JSON.FirstByte(n) == '{', pl, n)
+	base, f := len(b.given), -1
+	for key, value := range b.JSON.members(n) {
+		name := b.JSON.textBytes(key)
+		if f = findField(fields, name, f+1); f < 0 {
 			b.current = n
 			if b.Options.Strict {
-				b.fail("%s has no field %q", DescribeType(pl), Shorten(name))
+				b.fail("%s has no field %q", DescribeType(pl), Shorten(string(name)))
 			}
 			continue
 		}
-		if at := fields[f].fills; at != nil && b.Options.Gaps != nil {
-			b.Options.Gaps[*at], fields[f].fills = false, nil
+		field := &fields[f]
+		if field.fills != nil && b.Options.Gaps != nil {
+			b.Options.Gaps[*field.fills], field.fills = false, nil
 		}
-		again := slices.IndexFunc(given, func(g givenField) bool { return g.Field == &fields[f] })
+		again := slices.IndexFunc(b.given[base:], func(g givenField) bool { return g.Field == field })
 		switch {
 		case again < 0:
-			given = append(given, givenField{&fields[f], items[i+1]})
-		case !b.Tree.IsNull(items[i+1]) || AcceptsNull(fields[f].Type.Kind):
-			given[again].node = items[i+1]
+			b.given = append(b.given, givenField{field, value})
+		case !b.JSON.IsNull(value) || AcceptsNull(field.Type.Kind):
+			b.given[base+again].node = value
 		}
 	}
-	b.structFields(pl, given, 0)
+	b.structFields(pl, b.given[base:], 0)
+	b.given = b.given[:base]
+}
+
+// findField returns the index of the field for a key, or -1. It tries the likely index first.
+func findField(fields []Field[*codec.Plan], key []byte, likely int) int {
+	if likely < len(fields) && fields[likely].Name == string(key) {
+		return likely
+	}
+	for i := range fields {
+		if fields[i].Name == string(key) {
+			return i
+		}
+	}
+	for i := range fields {
+		if strings.EqualFold(fields[i].Name, string(key)) {
+			return i
+		}
+	}
+	return -1
 }
 
 // fieldsOf returns the fields that keys can fill. It records the gaps that an object without keys would leave.
@@ -565,21 +653,21 @@ func hasUnmarshaler(pl *codec.Plan) bool {
 // to this struct.
 func (b *Builder) structFields(pl *codec.Plan, given []givenField, level int) {
 	for i, f := range pl.Fields {
-		var sub []givenField
-		for _, g := range given {
-			if g.Path[level] == i {
-				sub = append(sub, g)
-			}
-		}
-		switch {
-		case len(sub) == 0:
+		isInField := func(g givenField) bool { return g.Path[level] == i }
+		first := slices.IndexFunc(given, isInField)
+		if first < 0 {
 			b.Zero(f.Plan)
-		case len(sub[0].Path) == level+1:
-			b.field(sub[0])
-		case f.Plan.Kind == codec.Pointer:
+			continue
+		}
+		if len(given[first].Path) == level+1 {
+			b.field(given[first])
+			continue
+		}
+		sub := slices.DeleteFunc(slices.Clone(given), func(g givenField) bool { return !isInField(g) })
+		if f.Plan.Kind == codec.Pointer {
 			b.Out = append(b.Out, codec.TagWhole)
-			b.object(pendingObject{plan: f.Plan.Elem, form: codec.FormSingle, given: sub, level: level + 1})
-		default:
+			b.object(pendingObject{plan: f.Plan.Elem, form: codec.FormSingle, other: &otherContent{given: sub, level: level + 1}})
+		} else {
 			b.structFields(f.Plan, sub, level+1)
 		}
 	}
@@ -587,31 +675,31 @@ func (b *Builder) structFields(pl *codec.Plan, given []givenField, level int) {
 
 // field encodes a field. Its tag can require the value to be in quotes.
 func (b *Builder) field(g givenField) {
-	if !g.Quoted || b.Tree.FirstByte(g.node) != '"' {
+	if !g.Quoted || b.JSON.FirstByte(g.node) != '"' {
 		b.value(g.Type, g.node)
 		return
 	}
 	b.current = g.node
-	text, pl := b.Tree.Text(g.node), g.Type
+	text, pl := b.JSON.Text(g.node), g.Type
 	if pl.Kind == codec.Pointer {
 		pl = pl.Elem
 	}
 	sub := Builder{Options: b.Options}
 	switch {
 	case json.Valid([]byte(text)):
-		sub.Tree = Parse([]byte(text))
+		sub.JSON = Parse([]byte(text))
 	case pl.Kind == codec.Float32 || pl.Kind == codec.Float64: // a string such as "NaN"
-		sub.Tree = Parse(b.Tree.raw(g.node))
+		sub.JSON = Parse(b.JSON.raw(g.node))
 	default:
 		b.fail("the tag of field %s requires a value in quotes, and %q is not one", g.Name, Shorten(text))
 	}
-	sub.value(pl, 0)
+	sub.value(pl, sub.JSON.Root)
 	if g.Type.Kind != codec.Pointer {
 		b.Out = append(b.Out, sub.Out...)
 		return
 	}
 	b.Out = append(b.Out, codec.TagWhole)
-	b.object(pendingObject{plan: pl, form: codec.FormSingle, encoded: sub.Out})
+	b.object(pendingObject{plan: pl, form: codec.FormSingle, other: &otherContent{encoded: sub.Out}})
 }
 
 // maxZeroBytes limits arrays that are filled with zero values, in bytes.
@@ -645,13 +733,16 @@ func (b *Builder) Zero(pl *codec.Plan) {
 	}
 }
 
-func (b *Builder) interfaceValue(pl *codec.Plan, n int) {
+func (b *Builder) interfaceValue(pl *codec.Plan, n Node) {
 	if pl.ID != "any" {
 		b.fail("a value of the interface type %s cannot be made from JSON", DescribeType(pl))
 	}
-	dyn := b.Tree.InterfaceType(n)
-	b.Out = append(b.Out, codec.TagWhole)
-	b.Out = binary.AppendUvarint(b.Out, uint64(b.Dynamic.Add(dyn)))
+	dyn := b.JSON.InterfaceType(n)
+	i := slices.IndexFunc(b.held, func(h heldType) bool { return h.plan == dyn })
+	if i < 0 {
+		i, b.held = len(b.held), append(b.held, heldType{dyn, b.Dynamic.Add(dyn)})
+	}
+	b.Out = binary.AppendUvarint(append(b.Out, codec.TagWhole), uint64(b.held[i].number))
 	b.value(dyn, n)
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"go/types"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,11 +24,11 @@ import (
 func InferJSON(j []byte) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
 	t := Parse(j)
-	if t.IsNull(0) {
+	if t.IsNull(t.Root) {
 		return nil, "", &codec.JSONError{Path: "$", Reason: "null has no type"}
 	}
-	pl := t.InferType(0)
-	b := Builder{Tree: t}
+	pl := t.InferType(t.Root)
+	b := Builder{JSON: t}
 	return b.Unit(pl.SingleTable()), pl.ID, nil
 }
 
@@ -67,10 +68,10 @@ func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte
 	if err != nil {
 		return nil, err
 	}
-	if t.IsNull(0) && !AcceptsNull(pl.Kind) {
+	if t.IsNull(t.Root) && !AcceptsNull(pl.Kind) {
 		jsonFail("$", "null does not fit %s", DescribeType(pl))
 	}
-	b := Builder{Tree: t, Options: opt}
+	b := Builder{JSON: t, Options: opt}
 	return b.Unit(pl.SingleTable()), nil
 }
 
@@ -125,7 +126,7 @@ func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (er
 
 // decodeThroughUnit encodes JSON as a unit of type pl, and decodes that into v. It panics with a *JSONError.
 func (opt ReadOptions) decodeThroughUnit(pl *codec.Plan, typ types.Type, v reflect.Value, j []byte) error {
-	b := Builder{Tree: Parse(j), Options: opt}
+	b := Builder{JSON: Parse(j), Options: opt}
 	data := b.Unit(pl.SingleTable())
 	lim := codec.Limits{MaxBytes: len(data) + 1}
 	return codec.Decode(data, []codec.Root{{Type: typ, Value: v}}, lim)
@@ -168,25 +169,19 @@ var (
 )
 
 // InferType returns the type of a variable for a JSON value.
-func (t *Tree) InferType(n int) *codec.Plan {
+func (t *Document) InferType(n Node) *codec.Plan {
 	switch t.FirstByte(n) {
 	case '[':
-		return SlicePlans[t.commonType(t.children(n))]
+		return SlicePlans[t.commonType(n)]
 	case '{':
-		var vals []int
-		for i, v := range t.children(n) {
-			if i%2 == 1 {
-				vals = append(codec.Grow(vals, 1), v)
-			}
-		}
-		return MapPlans[t.commonType(vals)]
+		return MapPlans[t.commonType(n)]
 	}
 	return t.ScalarType(n)
 }
 
 // ScalarType returns the type for a value that is not an array or object. It returns any for
 // null, arrays and objects.
-func (t *Tree) ScalarType(n int) *codec.Plan {
+func (t *Document) ScalarType(n Node) *codec.Plan {
 	switch t.FirstByte(n) {
 	case 't', 'f':
 		return BoolPlan
@@ -201,14 +196,30 @@ func (t *Tree) ScalarType(n int) *codec.Plan {
 	return FloatPlan
 }
 
-func isInteger(n []byte) bool { return !bytes.ContainsAny(n, ".eE") }
+func isExponent(c byte) bool { return c == 'e' || c == 'E' }
 
-// commonType returns the type of the elements of a list with the given nodes.
-func (t *Tree) commonType(nodes []int) *codec.Plan {
+func isInteger(n []byte) bool {
+	for _, c := range n {
+		if c == '.' || isExponent(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// commonType returns the type of the elements of an array, or of the values of an object.
+func (t *Document) commonType(n Node) *codec.Plan {
 	var common CommonScalar
-	for _, n := range nodes {
-		pl := t.ScalarType(n)
-		common.Add(pl, pl != IntPlan || t.FitsFloat(n))
+	isObject := t.FirstByte(n) == '{'
+	for i, child := range t.each(n) {
+		if isObject && i%2 == 0 {
+			continue
+		}
+		pl := t.ScalarType(child)
+		common.Add(pl, pl != IntPlan || t.FitsFloat(child))
+		if common.Found == AnyPlan {
+			break
+		}
 	}
 	return common.Plan()
 }
@@ -244,7 +255,7 @@ func (c *CommonScalar) Plan() *codec.Plan {
 
 // FitsFloat reports whether a float64 may keep a number. A JSON method also needs the same digits back, but the JSON of a
 // large float has only 17 of them.
-func (t *Tree) FitsFloat(n int) bool {
+func (t *Document) FitsFloat(n Node) bool {
 	text := t.raw(n)
 	if !t.fromGo || !isInteger(text) {
 		return exactFloat(text)
@@ -265,7 +276,7 @@ func exactFloat(n []byte) bool {
 
 // InterfaceType returns the type of a value in an interface. It is the type that encoding/json
 // chooses, or json.Number for a number that a float64 cannot represent.
-func (t *Tree) InterfaceType(n int) *codec.Plan {
+func (t *Document) InterfaceType(n Node) *codec.Plan {
 	switch c := t.FirstByte(n); {
 	case c == '[':
 		return SlicePlans[AnyPlan]
@@ -273,6 +284,10 @@ func (t *Tree) InterfaceType(n int) *codec.Plan {
 		return MapPlans[AnyPlan]
 	case !t.IsNumber(n):
 		return t.ScalarType(n)
+	}
+	const alwaysFits = 15 // digits
+	if raw := t.raw(n); len(raw) <= alwaysFits && !slices.ContainsFunc(raw, isExponent) && !t.fromGo {
+		return FloatPlan
 	}
 	if _, err := strconv.ParseFloat(string(t.raw(n)), 64); err != nil || !t.FitsFloat(n) {
 		return NumberPlan

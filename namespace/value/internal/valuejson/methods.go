@@ -343,18 +343,18 @@ func findUnmarshaler(t reflect.Type, seen map[reflect.Type]bool) bool {
 func (opt ReadOptions) DecodeWithMethods(v reflect.Value, j []byte) (err error) {
 	defer codec.RecoverError(&err)
 	r := methodReader{opt, Parse(j)}
-	r.value(v, 0)
+	r.value(v, r.json.Root)
 	return nil
 }
 
 // methodReader sets values from the nodes of a JSON text. Its methods panic with a *JSONError.
 type methodReader struct {
 	opt  ReadOptions
-	json *Tree
+	json *Document
 }
 
 // check panics if err, the error of node n, is not nil.
-func (r methodReader) check(n int, err error) {
+func (r methodReader) check(n Node, err error) {
 	if e, ok := errors.AsType[*codec.JSONError](err); ok {
 		inner := *e
 		inner.Path = r.json.path(n) + strings.TrimPrefix(e.Path, "$")
@@ -365,7 +365,7 @@ func (r methodReader) check(n int, err error) {
 	}
 }
 
-func (r methodReader) value(v reflect.Value, n int) {
+func (r methodReader) value(v reflect.Value, n Node) {
 	t, first := v.Type(), r.json.FirstByte(n)
 	switch k := t.Kind(); {
 	case !v.CanSet():
@@ -390,7 +390,7 @@ func (r methodReader) value(v reflect.Value, n int) {
 	}
 }
 
-func (r methodReader) list(v reflect.Value, n int) {
+func (r methodReader) list(v reflect.Value, n Node) {
 	items := r.json.children(n)
 	if v.Kind() == reflect.Slice {
 		v.Set(reflect.MakeSlice(v.Type(), len(items), len(items)))
@@ -403,7 +403,7 @@ func (r methodReader) list(v reflect.Value, n int) {
 	}
 }
 
-func (r methodReader) object(v reflect.Value, n int) {
+func (r methodReader) object(v reflect.Value, n Node) {
 	fields := Fields(v.Type(), reflectShape)
 	for member := range slices.Chunk(r.json.children(n), 2) {
 		name, node := r.json.Text(member[0]), member[1]
@@ -424,7 +424,7 @@ func (r methodReader) object(v reflect.Value, n int) {
 }
 
 // quoted sets v from the JSON inside string node n, or from the string if it contains no JSON.
-func (r methodReader) quoted(v reflect.Value, n int) {
+func (r methodReader) quoted(v reflect.Value, n Node) {
 	if inner := []byte(r.json.Text(n)); json.Valid(inner) {
 		r.check(n, r.opt.DecodeWithMethods(v, inner))
 		return
@@ -448,10 +448,10 @@ func allocateField(v reflect.Value, path []int) reflect.Value {
 }
 
 // entries sets a map from an object or from a list of [key, value].
-func (r methodReader) entries(v reflect.Value, n int) {
+func (r methodReader) entries(v reflect.Value, n Node) {
 	nodes, pairs := r.json.children(n), r.json.FirstByte(n) == '['
 	if pairs {
-		var flat []int
+		var flat []Node
 		for _, pair := range nodes {
 			if r.json.FirstByte(pair) != '[' || len(r.json.children(pair)) != 2 {
 				jsonFail(r.json.path(pair), "an entry of a map must be [key, value]")

@@ -311,14 +311,18 @@ func (o *Reader) HoldsList() bool {
 // Sequence returns all records of data files. It returns an error if they have more than
 // limit bytes together.
 func (o *Reader) Sequence(ctx context.Context, limit int) ([]json.RawMessage, error) {
-	in, err := o.OpenInputs(ctx)
+	regular, err := o.CheckInputs()
 	if err != nil {
 		return nil, err
 	}
-	list := make([]json.RawMessage, 0, in.Total)
+	all := o.Records(true)
+	if !regular {
+		all = untilDone(ctx, all)
+	}
+	var list []json.RawMessage
 	total := 0
-	for record, err := range in.Lines {
-		if err != nil {
+	for record, err := range all {
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return nil, err
 		}
 		total += len(record)

@@ -1,0 +1,72 @@
+package codec
+
+import (
+	"reflect"
+	"unsafe"
+)
+
+// The rows of a table or of a JSON file are values of the type map[string]any. This file decodes them without reflection.
+
+// maxSharedKeys limits the keys that a record takes from the one before it.
+const maxSharedKeys = 256
+
+// record decodes the entries of a map[string]any. It reports false if the map needs the general way.
+func (d *decoder) record(o *Object, m map[string]any) bool {
+	elem := o.Plan.Elem
+	if elem.Kind != Interface || o.Plan.Key.Encoding != nil || d.retyped {
+		return false
+	}
+	last := ""
+	for i := range o.Count {
+		key := d.recordKey(i)
+		if i > 0 && compareStrings(last, key) >= 0 {
+			d.Fail("map keys out of order")
+		}
+		last = key
+		if v, isScalar := d.jsonScalar(); isScalar {
+			m[key] = v
+			continue
+		}
+		v, waiting := new(any), len(d.atEnd)
+		d.value(elem, unsafe.Pointer(v), 1)
+		m[key] = *v
+		if len(d.atEnd) > waiting { // the map has a copy
+			d.atEnd = append(d.atEnd, func(*decoder) { m[key] = *v })
+		}
+	}
+	return true
+}
+
+// recordKey reads key i of a record. Records with the same keys share their memory.
+func (d *decoder) recordKey(i int) string {
+	text := d.Bytes(d.Count(1))
+	if i >= maxSharedKeys {
+		return string(text)
+	}
+	if i == len(d.recordKeys) {
+		d.recordKeys = append(d.recordKeys, "")
+	}
+	if d.recordKeys[i] != string(text) {
+		d.recordKeys[i] = string(text)
+	}
+	return d.recordKeys[i]
+}
+
+// jsonScalar reads an empty interface if it holds a string, a float64 or a bool.
+func (d *decoder) jsonScalar() (v any, isScalar bool) {
+	start := d.Offset
+	if d.Byte() == TagWhole {
+		if i := d.Int(); i < len(d.plans) && d.plans[i].Name == "" {
+			switch d.plans[i].Type {
+			case reflect.TypeFor[string]():
+				return d.Text(), true
+			case reflect.TypeFor[float64]():
+				return d.Float(Float64), true
+			case reflect.TypeFor[bool]():
+				return d.Bool(), true
+			}
+		}
+	}
+	d.Offset = start
+	return nil, false
+}

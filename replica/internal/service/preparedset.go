@@ -1,0 +1,66 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/namespace"
+	"farm/namespace/form"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/values"
+	"farm/scheduler"
+)
+
+// A client makes the item of a large value itself, see package form. Its first call has no item, and gets the form. Its second
+// call names the uploaded chunks. The leader plans that set with the first chunk in place of the value, and stores the
+// manifest as it is.
+
+// formAnswer ends a plan whose call has no item in the right form.
+type formAnswer struct{ form form.Form }
+
+func (formAnswer) Error() string { return namespace.ErrOtherForm.Error() }
+
+// planPrepared plans a set whose client makes the item.
+func (x *change) planPrepared() (*scheduler.Submit, error) {
+	p := x.q.Prepared
+	now, release, err := x.loadContent(0)
+	if err != nil {
+		return nil, err
+	}
+	release() // the content has no more than the first chunk of the variable, and the check reserves memory too
+	given := x.given(now, p.Types)
+	if p.Item == nil {
+		return nil, formAnswer{given.Form(now.items, x.q.Key)}
+	}
+	m, err := transfer.DecodeManifest(p.Item)
+	switch {
+	case err != nil:
+		return nil, errs.Final(api.Code_INVALID, "%v", err)
+	case m.Size > scheduler.MaxValueBytes:
+		return nil, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, scheduler.MaxValueBytes)
+	}
+	given.Prepared = &namespace.Prepared{Form: p.Form}
+	given.Prepared.Beginning, err = x.n.values.CheckPrepared(m)
+	if err == nil && m.Size < chunk.LargeBytes { // JSON can shrink, and a small variable has no chunks
+		given.Prepared.Beginning, err = x.n.values.LoadItem(scheduler.Item{Manifest: m})
+		m = nil
+	}
+	if err != nil {
+		return nil, x.uploadError(err)
+	}
+	return x.planGiven(now, given, m)
+}
+
+// uploadError returns the error of plan for an error about the chunks of the new value.
+func (x *change) uploadError(err error) error {
+	switch {
+	case errors.Is(err, values.ErrChanged):
+		return x.refuse(fmt.Errorf("the value was not sent, or has expired: %w", err))
+	case errors.Is(err, namespace.ErrBadValue):
+		return x.refuse(err)
+	}
+	return err
+}

@@ -1,0 +1,116 @@
+package values
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+
+	"farm/internal/chunk"
+	"farm/namespace"
+	"farm/scheduler"
+)
+
+const (
+	// maxCheckedItems limits the items whose checks a node remembers.
+	maxCheckedItems = 1024
+	// checkBytes is the memory for the chunks that one check holds at a time.
+	checkBytes = 4 << 20
+)
+
+// checkedItems remembers the items that are sound, or are being checked. So a value for a whole group is read only once.
+type checkedItems struct {
+	mu         sync.Mutex
+	byManifest map[[sha256.Size]byte]func() error
+}
+
+// once calls check unless another call for the manifest has succeeded or is running.
+func (c *checkedItems) once(m *chunk.Manifest, check func() error) error {
+	key := sha256.Sum256(m.AppendTo(nil))
+	c.mu.Lock()
+	result := c.byManifest[key]
+	if result == nil {
+		if c.byManifest == nil || len(c.byManifest) == maxCheckedItems {
+			c.byManifest = map[[sha256.Size]byte]func() error{}
+		}
+		result = sync.OnceValue(check)
+		c.byManifest[key] = result
+	}
+	c.mu.Unlock()
+	err := result()
+	if err != nil { // the cause can pass
+		c.mu.Lock()
+		delete(c.byManifest, key)
+		c.mu.Unlock()
+	}
+	return err
+}
+
+// CheckPrepared checks the data of a variable's item that a client has uploaded, and returns its first chunk. The errors are
+// namespace.ErrBadValue, and those of LoadItems.
+func (n *Values) CheckPrepared(m *chunk.Manifest) (first []byte, err error) {
+	var isComplete bool
+	n.store.FSM.View(func(s *scheduler.State) {
+		first = s.Part(m.Chunks[0])
+		isComplete = !slices.ContainsFunc(m.Chunks, func(h chunk.Hash) bool { return !n.store.FSM.InChunkFile(h) && s.Part(h) == nil })
+	})
+	switch {
+	case !isComplete:
+		return nil, ErrChanged
+	case first == nil: // readers take the types from the state, so the chunk must not be in a file
+		return nil, fmt.Errorf("%w: its first chunk does not begin a variable", namespace.ErrBadValue)
+	}
+	return first, n.checked.once(m, func() error {
+		release, err := n.ReserveMemory(min(int64(m.Size), checkBytes))
+		if err != nil {
+			return err
+		}
+		defer release()
+		return namespace.CheckItem(int(m.Size), first, n.reader(m.Chunks[1:]))
+	})
+}
+
+// reader returns a function that returns the next of some chunks, and nil after the last one.
+func (n *Values) reader(hashes []chunk.Hash) func() ([]byte, error) {
+	return func() (next []byte, err error) {
+		if len(hashes) == 0 {
+			return nil, nil
+		}
+		err = n.ReadChunks(n.ctx, hashes[:1], func(_ chunk.Hash, b []byte) { next = b })
+		if err == nil && next == nil {
+			err = ErrChanged
+		}
+		hashes = hashes[1:]
+		return next, err
+	}
+}
+
+// areEqual reports whether an uploaded value has the content of a stored one, which may have been cut in other places.
+func (n *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
+	if stored.Size != uploaded.Size {
+		return false
+	}
+	same := 0
+	for same < min(len(uploaded.Chunks), len(stored.Chunks)) && uploaded.Chunks[same] == stored.Chunks[same] {
+		same++
+	}
+	var unread [2][]byte
+	readers := [2]func() ([]byte, error){n.reader(uploaded.Chunks[same:]), n.reader(stored.Chunks[same:])}
+	for {
+		for i, next := range readers {
+			if len(unread[i]) > 0 {
+				continue
+			}
+			var err error
+			if unread[i], err = next(); err != nil {
+				return false
+			}
+		}
+		size := min(len(unread[0]), len(unread[1]))
+		if size == 0 || !bytes.Equal(unread[0][:size], unread[1][:size]) {
+			return len(unread[0])+len(unread[1]) == 0
+		}
+		unread[0], unread[1] = unread[0][size:], unread[1][size:]
+	}
+}

@@ -1,0 +1,115 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/namespace/form"
+	"farm/namespace/value"
+)
+
+// The client makes the stored item of a large value itself, and only once for all namespaces that need the same form.
+// Package form explains the division of the work.
+
+const (
+	// preparedLevel is the feature level from which every node answers with forms, and accepts long chunks.
+	preparedLevel = chunk.LongLevel
+	// maxForms is how often the client makes an item for one set, if other sets keep changing the variable's form.
+	maxForms = 3
+)
+
+// preparedItem is the item of a value in one form.
+type preparedItem struct {
+	made sync.Once
+	err  error // of form.Form.Make
+	upload
+}
+
+// otherForm is the answer to a set whose item has an outdated form. The set has changed nothing.
+type otherForm struct{ form form.Form }
+
+func (otherForm) Error() string { return "the type of the variable has changed" }
+
+// doChange makes a call that changes the namespace. Its error can be otherForm.
+func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
+	r, err := n.c.conn.Do(ctx, msg, true)
+	if answer := r.GetVariable(); answer != nil {
+		return nil, otherForm{answer.Unit}
+	}
+	return r, err
+}
+
+// askForm returns the form of a variable for a value. q is the request of the set, without a value.
+func (n *Namespace) askForm(ctx context.Context, x *sentValue, q *api.SetKey) (form.Form, error) {
+	if level, err := n.c.conn.Level(ctx); err != nil || level < preparedLevel {
+		return nil, err
+	}
+	ask := &api.SetKey{Id: NewID(), Namespace: q.Namespace, Key: q.Key, Strict: q.Strict, Example: q.Example,
+		Unit: q.Unit, Mode: q.Mode, Prepared: &api.PreparedItem{Types: x.types()}}
+	r, err := n.c.conn.Do(ctx, &api.Call{Op: &api.Call_Set{Set: ask}}, false)
+	return r.GetVariable().GetUnit(), err
+}
+
+// types returns what the leader needs of a value to find its form.
+func (x *sentValue) types() []byte {
+	if !x.unit || x.mode != value.Exact {
+		return nil
+	}
+	sample, _ := value.Types(x.data) // this process has encoded it
+	return sample
+}
+
+// convert returns the parts of the value's item in a form.
+func (x *sentValue) convert(f form.Form) (head, unit []byte, err error) {
+	return f.Make(form.Source{Value: x.data, Unit: x.unit, Strict: x.strict, Mode: x.mode})
+}
+
+// prepare returns the item of the value in a form.
+func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
+	known, _ := x.prepared.LoadOrStore(string(f), &preparedItem{})
+	p := known.(*preparedItem)
+	p.made.Do(func() {
+		var head, unit []byte
+		head, unit, p.err = x.convert(f)
+		if p.err == nil && len(unit) > MaxItemBytes {
+			p.err = form.ErrNeedsLeader // it names the limit
+		}
+		if p.err == nil {
+			p.setChunks(transfer.SplitWithHead(head, unit, chunk.Long))
+		}
+	})
+	return p, p.err
+}
+
+// setPrepared makes a set with an item that the client has made. It returns form.ErrNeedsLeader if there is no such item, and
+// has then changed nothing.
+func (n *Namespace) setPrepared(ctx context.Context, x *sentValue, q *api.SetKey) error {
+	f, err := n.askForm(ctx, x, q)
+	if err != nil {
+		return n.setError(q.Key, err)
+	}
+	for range maxForms {
+		p, err := x.prepare(f)
+		if err != nil {
+			break
+		}
+		if err := p.send(ctx, n.c); err != nil {
+			return n.setError(q.Key, err)
+		}
+		request := proto.CloneOf(q)
+		request.Prepared = &api.PreparedItem{Types: x.types(), Form: f, Item: p.manifest}
+		err = n.sendSet(ctx, request)
+		other, isOutdated := errors.AsType[otherForm](err)
+		if !isOutdated {
+			return err
+		}
+		f = other.form
+	}
+	return form.ErrNeedsLeader
+}
