@@ -2,7 +2,7 @@
 // It has no code itself, and none of its packages connects to a farm. Package front/datafile opens the files that a user names.
 //
 //   - records reads and writes the text formats, and converts each record to a Go type.
-//   - tablefile adds Excel workbooks and Parquet files.
+//   - tablefile adds Excel workbooks and Parquet files, and writes a file in the format that its name promises.
 //   - codecs adds zstd, and encodings other than Unicode.
 //   - glob finds the files that match a pattern.
 //   - grid makes records from all combinations of some values.

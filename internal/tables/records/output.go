@@ -34,13 +34,28 @@ var foreignExtensions = []struct{ extensions, remedy string }{
 
 // OutputOf returns the content that the name of a file promises. It returns an error if farm
 // cannot write such a file.
-func OutputOf(path string) (Output, error) {
+func OutputOf(path string) (Output, error) { return outputOf(path, false) }
+
+// VariableOutputOf is OutputOf for a file with variables, which can be an array, but never comes from a template.
+func VariableOutputOf(path string) (Output, error) {
+	o, err := outputOf(path, true)
+	if err == nil && o.Markup != "" {
+		err = fmt.Errorf("farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", o.Markup)
+	}
+	return o, err
+}
+
+func outputOf(path string, allowsArray bool) (Output, error) {
 	name := strings.ToLower(path)
 	o := Output{Compression: compressions[filepath.Ext(name)]}
 	if o.Compression != "" {
 		name = strings.TrimSuffix(name, filepath.Ext(name))
 	}
 	ext := filepath.Ext(name)
+	o.Format = FormatOf(name)
+	if o.Format == NPY && allowsArray {
+		return o, nil
+	}
 	for _, f := range foreignExtensions {
 		if slices.Contains(strings.Fields(f.extensions), ext) {
 			return o, fmt.Errorf("farm does not write %s files; %s", ext, f.remedy)
@@ -49,7 +64,6 @@ func OutputOf(path string) (Output, error) {
 	if slices.Contains(markupExtensions, ext) {
 		o.Markup = ext
 	}
-	o.Format = FormatOf(name)
 	switch {
 	case compressions[ext] != "":
 		return o, fmt.Errorf("the name has two compressions; remove %s", ext)

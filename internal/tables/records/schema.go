@@ -19,6 +19,7 @@ type Schema struct {
 	Bits     int // size of an Integer or Float
 	Unsigned bool
 	Duration bool    // an Integer counts nanoseconds
+	Precise  bool    // a file with types stores a Time in nanoseconds, and not in microseconds
 	Printed  bool    // a String is the output of a command, which a file with types can store as a number
 	Unmarked bool    // Bytes can be text, which old programs do not mark as such
 	Key      *Schema // of a Map: a String or an Integer

@@ -286,6 +286,9 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 		for i, value := range r.Values {
 			c, s := CellOf(value), t.Schema(i)
 			c, _ = s.WithUnit(c)
+			if s.is(Float) && (c.Text == "+Inf" || c.Text == "-Inf") { // an apostrophe would make the column text
+				c.Kind = NumberCell
+			}
 			// Quotation marks tell an empty text from no value, where a column or a list can have both.
 			if c.Kind == TextCell && c.Text == "" {
 				c.quoted = r.Shape == ListShape || t.filled[i] < t.rows-t.nulls || (s != nil && s.isPointer)

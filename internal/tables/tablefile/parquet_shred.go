@@ -47,6 +47,8 @@ func schemaNode(s *records.Schema) parquet.Node {
 		return parquet.Leaf(parquet.FloatType)
 	case s.Kind == records.Float:
 		return parquet.Leaf(parquet.DoubleType)
+	case s.Kind == records.Time && s.Precise:
+		return parquet.Timestamp(parquet.Nanosecond)
 	case s.Kind == records.Time: // nanoseconds would reach only from 1677 to 2262, and so lack the zero time
 		return parquet.Timestamp(parquet.Microsecond)
 	case s.Kind == records.Bytes:
@@ -117,6 +119,10 @@ func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *C
 		return parquet.DoubleValue(f), ok
 	case records.Time:
 		t, err := time.Parse(time.RFC3339, c.Text)
+		if s.Precise {
+			changes.countTime(column, t, time.Nanosecond)
+			return parquet.Int64Value(t.UnixNano()), err == nil
+		}
 		changes.countTime(column, t, time.Microsecond)
 		return parquet.Int64Value(t.UnixMicro()), err == nil
 	case records.Bytes:

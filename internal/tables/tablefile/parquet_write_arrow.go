@@ -60,6 +60,8 @@ func describeField(name string, s *records.Schema, nullable bool) flatObject {
 		return field(intType, flatObject{s.Bits, !s.Unsigned})
 	case s.Kind == records.Float:
 		return field(floatType, flatObject{s.Bits / 32}) // single precision is 1, and double 2
+	case s.Kind == records.Time && s.Precise:
+		return field(timestampType, flatObject{nanoseconds, "UTC"})
 	case s.Kind == records.Time:
 		return field(timestampType, flatObject{microseconds, "UTC"})
 	case s.Kind == records.Bytes:

@@ -1,4 +1,4 @@
-package datafile
+package tablefile
 
 import (
 	"bufio"
@@ -11,7 +11,6 @@ import (
 	"farm/internal/base/text/present"
 	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
-	"farm/internal/tables/tablefile"
 )
 
 // Output is a data file that is being written. Finish completes its content, and Commit then puts it in the place
@@ -29,7 +28,12 @@ func CreateOutput(path string, content records.Output) (*Output, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Output{File: file, content: content, buffered: bufio.NewWriter(file)}
+	return NewOutput(file, content)
+}
+
+// NewOutput is CreateOutput for an open file, which it discards after an error.
+func NewOutput(file *atomicfile.File, content records.Output) (o *Output, err error) {
+	o = &Output{File: file, content: content, buffered: bufio.NewWriter(file)}
 	if o.compressor, err = codecs.Compress(o.buffered, content.Compression); err != nil {
 		o.Discard()
 		return nil, err
@@ -80,10 +84,10 @@ func (o *Output) Finish() error {
 func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err error) {
 	switch o.content.Format {
 	case records.Parquet:
-		changes, err := tablefile.WriteParquet(o, t)
+		changes, err := WriteParquet(o, t)
 		return changeNotes(changes, "microseconds"), err
 	case records.XLSX:
-		changes, err := tablefile.WriteXLSX(o, t)
+		changes, err := WriteXLSX(o, t)
 		return changeNotes(changes, "milliseconds"), err
 	default:
 		n, err := t.WriteText(o, o.content.Format, rawCSV)
@@ -93,7 +97,7 @@ func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err 
 }
 
 // changeNotes describes the changes in a file that stores times in a unit.
-func changeNotes(c tablefile.Changes, unit string) (notes []string) {
+func changeNotes(c Changes, unit string) (notes []string) {
 	notes = columnNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
 	notes = columnNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
 	notes = columnNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
@@ -116,7 +120,7 @@ func changeNotes(c tablefile.Changes, unit string) (notes []string) {
 }
 
 // printedNote explains the type of a column with the outputs of a command.
-func printedNote(p *tablefile.PrintedType) string {
+func printedNote(p *PrintedType) string {
 	if p.Numbers {
 		return fmt.Sprintf("the column %q holds numbers, because every output is a number; with other outputs it would hold text", p.Column)
 	}
@@ -132,7 +136,7 @@ func countNote(notes []string, n int, thing, format string) []string {
 }
 
 // columnNote is like countNote, and also names the columns.
-func columnNote(notes []string, c tablefile.Count, thing, format string) []string {
+func columnNote(notes []string, c Count, thing, format string) []string {
 	if c.Values == 0 {
 		return notes
 	}
