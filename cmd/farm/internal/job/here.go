@@ -13,7 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/front/datafile"
+	"farm/internal/tables/tablefile"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/lookahead"
 	"farm/internal/command/argv"
@@ -50,7 +50,7 @@ func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connectio
 }
 
 // withOwnFiles returns a context that tells a job of the files of --in and --out. out can be nil.
-func (o *jobOptions) withOwnFiles(ctx context.Context, out *datafile.Output) context.Context {
+func (o *jobOptions) withOwnFiles(ctx context.Context, out *tablefile.Output) context.Context {
 	files := named.ClientFiles{Inputs: o.inputs.Paths}
 	if out != nil {
 		files.Results = []string{o.out, out.Name()}

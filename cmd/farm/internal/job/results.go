@@ -12,7 +12,6 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/run/jobcode"
 	"farm/internal/tables/records"
@@ -69,7 +68,7 @@ type resultFile struct {
 
 	lines *lineBuffer // before standard output; can be nil
 
-	file   *datafile.Output // nil if the results go to standard output or nowhere
+	file   *tablefile.Output // nil if the results go to standard output or nowhere
 	table  *records.Table   // nil if the results are lines
 	beside *records.Beside  // has the rows of the table until the end, if they contain the inputs
 	zeros  *records.Zeros   // nil if the results are lines
@@ -113,7 +112,7 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 			return nil, fmt.Errorf("--out %s: %w", o.out, refusedIfLimit(err))
 		}
 	}
-	if r.file, err = datafile.CreateOutput(o.out, output); err != nil {
+	if r.file, err = tablefile.CreateOutput(o.out, output); err != nil {
 		return nil, cmdline.UsageErrorf("%v", err)
 	}
 	r.to, r.plain = r.file, o.asText(r.format)

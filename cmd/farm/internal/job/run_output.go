@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"farm/cmd/farm/internal/front/datafile"
+	"farm/internal/tables/tablefile"
 	"farm/internal/base/text"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
@@ -63,7 +63,7 @@ func writeOutput(w io.Writer, r tasks.InputResult, data []byte, tag bool) error 
 		return writeTagged(w, r.Input, data)
 	}
 	write := w.Write
-	if file, ok := w.(*datafile.Output); ok {
+	if file, ok := w.(*tablefile.Output); ok {
 		write = file.WritePart
 	}
 	_, err := write(data)
