@@ -5887,10 +5887,15 @@ func (x *DeleteKey) GetRendezvous() string {
 }
 
 type ListNamespaces struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	Pattern       string                 `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"` // pattern with '*' and '?'; empty: all
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`    // 0: 1000
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	From      string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Pattern   string                 `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"` // pattern with '*' and '?'; empty: all
+	Limit     uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`    // 0: 1000
+	NamesOnly bool                   `protobuf:"varint,16,opt,name=names_only,json=namesOnly,proto3" json:"names_only,omitempty"`
+	// With names_only: list the namespaces of this log index, which a scan holds. The answer is CONFLICT if the hold has ended.
+	// Those that were removed since come last, in any order and perhaps twice.
+	At            uint64 `protobuf:"varint,17,opt,name=at,proto3" json:"at,omitempty"`
+	RemovedFrom   uint64 `protobuf:"varint,18,opt,name=removed_from,json=removedFrom,proto3" json:"removed_from,omitempty"` // instead of from: NamespaceList.removed_next of the answer before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5942,6 +5947,27 @@ func (x *ListNamespaces) GetPattern() string {
 func (x *ListNamespaces) GetLimit() uint32 {
 	if x != nil {
 		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListNamespaces) GetNamesOnly() bool {
+	if x != nil {
+		return x.NamesOnly
+	}
+	return false
+}
+
+func (x *ListNamespaces) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *ListNamespaces) GetRemovedFrom() uint64 {
+	if x != nil {
+		return x.RemovedFrom
 	}
 	return 0
 }
@@ -11175,6 +11201,8 @@ type NamespaceList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespaces    []*Namespace           `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	At            uint64                 `protobuf:"varint,15,opt,name=at,proto3" json:"at,omitempty"`                                      // ListNamespaces.at; a node of release 0.11 lists the present, and answers with 0
+	RemovedNext   uint64                 `protobuf:"varint,16,opt,name=removed_next,json=removedNext,proto3" json:"removed_next,omitempty"` // without more: the list continues with removed namespaces, unless this is 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11221,6 +11249,20 @@ func (x *NamespaceList) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *NamespaceList) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *NamespaceList) GetRemovedNext() uint64 {
+	if x != nil {
+		return x.RemovedNext
+	}
+	return 0
 }
 
 type Namespace struct {
@@ -18567,7 +18609,12 @@ type ReadVariables struct {
 	// longer has it.
 	At uint64 `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"`
 	// Task whose handler reads. If its token does not apply to a namespace, the key gets its stamp and the error DENIED.
-	Task          string `protobuf:"bytes,1674,opt,name=task,proto3" json:"task,omitempty"`
+	Task string `protobuf:"bytes,1674,opt,name=task,proto3" json:"task,omitempty"`
+	// Random number of a scan. With pin, the scan holds the log index, and reads there. With at, it reads at the index that it
+	// holds, and the answer is CONFLICT if the hold has ended. A node of release 0.11 ignores this field and the next two.
+	Scan          uint64 `protobuf:"varint,17,opt,name=scan,proto3" json:"scan,omitempty"`
+	Release       bool   `protobuf:"varint,18,opt,name=release,proto3" json:"release,omitempty"`                      // with scan and at: end the hold
+	TypesOnly     bool   `protobuf:"varint,19,opt,name=types_only,json=typesOnly,proto3" json:"types_only,omitempty"` // with scan: leave out the values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18637,6 +18684,27 @@ func (x *ReadVariables) GetTask() string {
 	return ""
 }
 
+func (x *ReadVariables) GetScan() uint64 {
+	if x != nil {
+		return x.Scan
+	}
+	return 0
+}
+
+func (x *ReadVariables) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+func (x *ReadVariables) GetTypesOnly() bool {
+	if x != nil {
+		return x.TypesOnly
+	}
+	return false
+}
+
 // VariableList is the answer to ReadVariables.
 type VariableList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -18645,6 +18713,7 @@ type VariableList struct {
 	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`                  // for the first keys, as many as fit
 	Pinned        bool                   `protobuf:"varint,4,opt,name=pinned,proto3" json:"pinned,omitempty"`                 // index is pinned
 	InLoop        bool                   `protobuf:"varint,130,opt,name=in_loop,json=inLoop,proto3" json:"in_loop,omitempty"` // a loop runs in one of the namespaces, so a task there would see a later round
+	Held          bool                   `protobuf:"varint,17,opt,name=held,proto3" json:"held,omitempty"`                    // the scan holds index; there are stamps only for the values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18710,6 +18779,13 @@ func (x *VariableList) GetPinned() bool {
 func (x *VariableList) GetInLoop() bool {
 	if x != nil {
 		return x.InLoop
+	}
+	return false
+}
+
+func (x *VariableList) GetHeld() bool {
+	if x != nil {
+		return x.Held
 	}
 	return false
 }
@@ -21864,11 +21940,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
-	"rendezvous\"T\n" +
+	"rendezvous\"\xa6\x01\n" +
 	"\x0eListNamespaces\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xae\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
+	"\n" +
+	"names_only\x18\x10 \x01(\bR\tnamesOnly\x12\x0e\n" +
+	"\x02at\x18\x11 \x01(\x04R\x02at\x12!\n" +
+	"\fremoved_from\x18\x12 \x01(\x04R\vremovedFrom\"\xae\x01\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\bR\x05items\x12 \n" +
@@ -22384,12 +22464,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x05parts\x18\x97\x01 \x01(\v2\x11.farm.v1.ManifestR\x05parts\x12\x13\n" +
 	"\x04skip\x18\x98\x01 \x01(\x04R\x04skip\x12\x13\n" +
 	"\x04root\x18\x99\x01 \x01(\x04R\x04root\x12\x19\n" +
-	"\amethods\x18\x9a\x01 \x03(\tR\amethods\"W\n" +
+	"\amethods\x18\x9a\x01 \x03(\tR\amethods\"\x8a\x01\n" +
 	"\rNamespaceList\x122\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x12.farm.v1.NamespaceR\n" +
 	"namespaces\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xd5\x03\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12\x0e\n" +
+	"\x02at\x18\x0f \x01(\x04R\x02at\x12!\n" +
+	"\fremoved_next\x18\x10 \x01(\x04R\vremovedNext\"\xd5\x03\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
@@ -23089,19 +23171,24 @@ const file_farm_proto_rawDesc = "" +
 	"\areserve\x18\x03 \x03(\tR\areserve\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\bR\n" +
-	"rendezvous\"\x99\x01\n" +
+	"rendezvous\"\xe6\x01\n" +
 	"\rReadVariables\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.farm.v1.GetKeyR\x04keys\x12,\n" +
 	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\x12\x10\n" +
 	"\x03pin\x18\x03 \x01(\bR\x03pin\x12\x0e\n" +
 	"\x02at\x18\x04 \x01(\x04R\x02at\x12\x13\n" +
-	"\x04task\x18\x8a\r \x01(\tR\x04task\"\xb0\x01\n" +
+	"\x04task\x18\x8a\r \x01(\tR\x04task\x12\x12\n" +
+	"\x04scan\x18\x11 \x01(\x04R\x04scan\x12\x18\n" +
+	"\arelease\x18\x12 \x01(\bR\arelease\x12\x1d\n" +
+	"\n" +
+	"types_only\x18\x13 \x01(\bR\ttypesOnly\"\xc4\x01\n" +
 	"\fVariableList\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12&\n" +
 	"\x06stamps\x18\x02 \x03(\v2\x0e.farm.v1.StampR\x06stamps\x120\n" +
 	"\x06values\x18\x03 \x03(\v2\x18.farm.v1.VariableOrErrorR\x06values\x12\x16\n" +
 	"\x06pinned\x18\x04 \x01(\bR\x06pinned\x12\x18\n" +
-	"\ain_loop\x18\x82\x01 \x01(\bR\x06inLoop\"f\n" +
+	"\ain_loop\x18\x82\x01 \x01(\bR\x06inLoop\x12\x12\n" +
+	"\x04held\x18\x11 \x01(\bR\x04held\"f\n" +
 	"\x0fVariableOrError\x12-\n" +
 	"\bvariable\x18\x01 \x01(\v2\x11.farm.v1.VariableR\bvariable\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"7\n" +
