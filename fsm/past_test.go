@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -43,11 +45,22 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 		m.pos.Applied, m.dirty = index, true
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		want := map[uint64]string{}
+		want, held := map[uint64]string{}, map[uint64]string{}
 		for range 40 {
 			c := &scheduler.Submit{ID: fmt.Sprint("t", index), Namespace: rapid.SampledFrom(names).Draw(t, "namespace"), Kind: scheduler.Patch}
 			key, value := rapid.SampledFrom([]string{"x", "y", "z"}).Draw(t, "key"), fmt.Append(nil, index)
-			switch rapid.IntRange(0, 5).Draw(t, "event") {
+			switch rapid.IntRange(-3, 5).Draw(t, "event") {
+			case -3, -2:
+				at := m.Hold(1)
+				m.View(func(s *scheduler.State) { held[at] = describeNamespaces(s, names, s.Part) })
+				continue
+			case -1:
+				if len(held) > 0 {
+					at := rapid.SampledFrom(slices.Sorted(maps.Keys(held))).Draw(t, "released")
+					m.Release(1, at)
+					delete(held, at)
+				}
+				continue
 			case 0:
 				at := m.Pin()
 				m.View(func(s *scheduler.State) { want[at] = describeNamespaces(s, names, s.Part) })
@@ -65,6 +78,7 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 			}
 			apply(c)
 		}
+		maps.Copy(want, held)
 		m.overlay.SweepPins(&m.mu)
 		m.View(func(*scheduler.State) {
 			for at, text := range want {
@@ -88,8 +102,12 @@ func TestOldPinsEndAtTheLimit(t *testing.T) {
 	for index := range uint64(6) {
 		m.pos.Applied = index + 1
 		m.Pin()
+		m.mu.Lock()
 		m.overlay.Put("i/a/x", value)
+		m.mu.Unlock()
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.Pinned(3, nil) != nil {
 		t.Error("a pin beyond the limit has stayed")
 	}

@@ -13,13 +13,36 @@ func (m *Machine) Pin() uint64 {
 	if m.closed || m.failed() != nil {
 		return 0
 	}
-	m.overlay.Pin(m.pos.Applied, &m.mu, func() {
-		if m.dirty {
-			m.settle()
-		}
-	})
+	m.overlay.Pin(m.pos.Applied, &m.mu, m.settleIfDirty)
 	return m.pos.Applied
 }
+
+// Hold is Pin for a scan, which identifies itself by a random number and ends with Release.
+func (m *Machine) Hold(scan uint64) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed || m.failed() != nil {
+		return 0
+	}
+	m.overlay.Hold(scan, m.pos.Applied, m.state, &m.mu, m.settleIfDirty)
+	return m.pos.Applied
+}
+
+func (m *Machine) settleIfDirty() {
+	if m.dirty {
+		m.settle()
+	}
+}
+
+// Release ends the hold of a scan, unless it has ended.
+func (m *Machine) Release(scan, index uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.overlay.Release(scan, index)
+}
+
+// Moment returns the moment of a log index, or nil unless a scan holds that index. Call it, and use its result, only inside View.
+func (m *Machine) Moment(index uint64) *scheduler.Moment { return m.overlay.Moment(index) }
 
 // Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin
 // has ended. Call it, and use its result, only inside View or MachineOptions.OnApply.

@@ -330,6 +330,9 @@ func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	if n.Exists() {
 		d.retireStamp(n, now, level)
 		sorted.Delete(&d.existing, n.Name)
+		if watcher, ok := d.rec.(removalWatcher); ok {
+			watcher.NamespaceRemoved(n.Name)
+		}
 	}
 	d.removeTrail(n)
 	keys := d.variableUseKeys(n.Name, level)

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -26,4 +27,51 @@ func LoadNamespaces(rec Records, names []string) (*State, error) {
 		}
 	}
 	return s, nil
+}
+
+// Moment has what a scan needs to know about a log index, and what the records of namespaces do not tell.
+type Moment struct {
+	// Removed has namespaces that the readers of the moment may see, although the state has lost them. The owner of the
+	// Moment adds those of later removals, see removalWatcher.
+	Removed []string
+
+	clock   int64
+	exposed map[string]bool // members of loops, see groupGate.exposes
+}
+
+// MomentOf returns the present Moment. Its time grows with the groups of the running loops.
+func MomentOf(s *State) *Moment {
+	m := &Moment{clock: s.Clock, exposed: map[string]bool{}}
+	for name := range s.steps.steered { // sorted below
+		if s.gate.exposes(name) {
+			m.exposed[name] = true
+		}
+		if !s.namespaces.getOrEmpty(name).Exists() { // it stays for readers until its round ends
+			m.Removed = append(m.Removed, name)
+		}
+	}
+	slices.Sort(m.Removed)
+	return m
+}
+
+// Follows reports whether the last change of a namespace has certainly come before the moment.
+func (m *Moment) Follows(n *NamespaceRecord) bool { return n.Changed < m.clock }
+
+// removalWatcher is implemented by Records that keep moments.
+type removalWatcher interface {
+	NamespaceRemoved(name string)
+}
+
+// recordsOfMoment are the Records of an earlier log index. Moment returns nil unless a scan holds that index.
+type recordsOfMoment interface {
+	Moment() *Moment
+}
+
+// exposure returns the function that tells which members of loops show the middle of a round. The answers of a scan
+// must not change between its pages, so they come from its Moment.
+func exposure(rec Records, membership func(string) Membership) func(name string) bool {
+	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
+		return func(name string) bool { return past.Moment().exposed[name] }
+	}
+	return func(name string) bool { return membership(name).isExposed }
 }

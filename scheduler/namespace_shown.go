@@ -125,7 +125,7 @@ func (s *State) AfterRounds(names []string, membership func(string) Membership) 
 	if knowsLoops && len(s.steps.steered) == 0 {
 		return s
 	}
-	view := s.namespaces.shown(names, func(name string) bool { return membership(name).isExposed })
+	view := s.namespaces.shown(names, exposure(s.rec, membership))
 	if view == nil {
 		return s
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"farm/api"
 	"farm/namespace/value"
@@ -111,31 +110,6 @@ func commonExample(values []json.RawMessage) string {
 		}
 	}
 	return cmp.Or(common, exampleAny)
-}
-
-// GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
-// the order of the view. It returns all elements or an error, such as ErrInvalid if a variable is
-// not a slice or array. The elements are like Variable.JSON, and it logs a Variable.Warning once with log/slog.
-func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
-	runs := make([][]json.RawMessage, len(v.names))
-	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
-		runs[i] = nil // an earlier try may have filled it
-		x, err := n.Variable(ctx, key)
-		if err != nil {
-			return err
-		}
-		if x.Warning != "" {
-			warnOnce(key + ": " + x.Warning)
-		}
-		if err := json.Unmarshal(x.JSON, &runs[i]); err != nil {
-			return fmt.Errorf("%w: %s has type %s, which is not a slice or array", ErrInvalid, key, x.Type)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return slices.Concat(runs...), nil
 }
 
 // gather joins the parts of a slice of type S. The result is nil only if all parts are nil.

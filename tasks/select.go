@@ -7,10 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"farm/api"
 	"farm/internal/work/group"
 )
 
-// MaxView is the greatest number of namespaces in a selection.
+// MaxView is the greatest number of namespaces in a selection for a step.
 const MaxView = group.MaxNames
 
 // Select returns a view of the selected namespaces. A selection is a list of names, patterns and
@@ -22,37 +23,85 @@ const MaxView = group.MaxNames
 //	c{00..11}   the same with leading zeros
 //
 // Names that match a pattern are in numerical order: c2 comes before c10. Duplicates count once.
+// A view can read all namespaces of a farm, but runs steps in at most MaxView.
 // Errors include ErrInvalid, ErrLimit, and ErrNotFound if a pattern matches no namespace.
 func (c *Client) Select(ctx context.Context, selection string) (*View, error) {
-	patterns, err := patterns(selection)
+	names, err := c.selectNames(ctx, selection, nil)
 	if err != nil {
 		return nil, err
 	}
-	var names []string
-	for _, p := range patterns {
-		if !strings.ContainsAny(p, "*?[") {
-			names = append(names, p)
-			continue
+	return &View{c: c, names: names, selection: selection}, nil
+}
+
+// selectNames returns the names of a selection, at the moment that a snapshot holds. For nil, it matches patterns in the present.
+func (c *Client) selectNames(ctx context.Context, selection string, at *snapshot) (names []string, err error) {
+	parts, err := patterns(selection)
+	if err != nil {
+		return nil, err
+	}
+	if len(parts) == 1 && isPattern(parts[0]) {
+		return c.matchingNames(ctx, parts[0], at)
+	}
+	seen := map[string]bool{}
+	for _, part := range parts {
+		matched := []string{part}
+		if isPattern(part) {
+			if matched, err = c.matchingNames(ctx, part, at); err != nil {
+				return nil, err
+			}
 		}
-		list, err := c.Namespaces(ctx, p)
+		for _, name := range matched {
+			if !seen[name] {
+				seen[name], names = true, append(names, name)
+			}
+		}
+	}
+	return names, nil
+}
+
+func isPattern(text string) bool { return strings.ContainsAny(text, "*?[") }
+
+// namesPerPage is the greatest number of names in one answer.
+const namesPerPage = 10_000
+
+// matchingNames is selectNames for one pattern.
+func (c *Client) matchingNames(ctx context.Context, pattern string, at *snapshot) (names []string, err error) {
+	for from, removedFrom, more := "", uint64(0), true; more; {
+		q := &api.ListNamespaces{Pattern: pattern, Limit: namesPerPage, NamesOnly: true, From: from, RemovedFrom: removedFrom}
+		call := &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: q}}
+		if at != nil {
+			q.At, call.Stale = at.index, at.stale
+		}
+		r, err := c.conn.Do(ctx, call, false)
+		list := r.GetNamespaces()
+		isLost := errors.Is(err, ErrConflict) || (err == nil && list.GetAt() != q.At)
+		if at != nil && isLost {
+			return nil, at.lose()
+		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("list namespaces: %w", err)
 		}
-		if len(list) == 0 {
-			return nil, fmt.Errorf("%w: no namespace matches %q", ErrNotFound, p)
+		for _, n := range list.GetNamespaces() {
+			names, from = append(names, n.Name), n.Name // the next page repeats this name
 		}
-		matched := make([]string, len(list))
-		for i, n := range list {
-			matched[i] = n.Name
-		}
-		slices.SortFunc(matched, compareNumerically)
-		names = append(names, matched...)
+		removedFrom = list.GetRemovedNext()
+		more = list.GetMore() || removedFrom != 0
 	}
-	v := c.View(names...)
-	if len(v.names) > MaxView {
-		return nil, fmt.Errorf("%w: %q selects %d namespaces, the limit is %d", ErrLimit, selection, len(v.names), MaxView)
+	if len(names) == 0 {
+		return nil, fmt.Errorf("%w: no namespace matches %q", ErrNotFound, pattern)
 	}
-	return v, nil
+	slices.SortFunc(names, compareNumerically)
+	return slices.Compact(names), nil
+}
+
+// CheckSize returns ErrLimit if a selection has more than MaxView namespaces.
+//
+// It serves farm's own tools, and other programs do not need it.
+func (v *View) CheckSize() error {
+	if v.selection == "" || len(v.names) <= MaxView {
+		return nil
+	}
+	return fmt.Errorf("%w: %q selects %d namespaces, the limit is %d", ErrLimit, v.selection, len(v.names), MaxView)
 }
 
 // IsSelection reports whether s is more than the name of one namespace: a list, a pattern or a
@@ -63,7 +112,7 @@ func IsSelection(s string) bool { return group.Is(s) }
 
 // patterns splits a selection into names and patterns, without ranges.
 func patterns(selection string) ([]string, error) {
-	parts, err := group.Expand(selection)
+	parts, err := group.ExpandUpTo(selection, group.MaxRead)
 	return parts, groupError(err)
 }
 

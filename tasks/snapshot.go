@@ -9,8 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sync/semaphore"
-
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/nsimport"
@@ -23,25 +21,35 @@ type variableName struct{ namespace, key string }
 // snapshot reads variables that all belong to one log index. Each further request checks that the
 // namespaces of the earlier ones are unchanged. If they have changed, the node answers from the index
 // that it has pinned for the snapshot; without one, the snapshot is outdated.
+//
+// The snapshot of a scan can instead hold its index. Its requests then need no stamps.
 type snapshot struct {
 	c        *Client
 	task     string // ID of the task whose handler reads, or empty
 	denied   bool   // the token of that task does not apply to a namespace in stamps
 	stale    bool
-	mayHold  bool // the reader can hold the namespaces
-	pin      bool // ask the node to keep the index; that costs more, so first tries do not
-	pinned   bool // the node keeps it
-	inLoop   bool // a loop runs in one of the namespaces
+	mayHold  bool   // the reader can hold the namespaces
+	pin      bool   // ask the node to keep the index; that costs more, so first tries do not
+	pinned   bool   // the node keeps it
+	scan     uint64 // with pin: ask the node to hold the index for the scan with this random number
+	held     bool   // the node holds it; those of release 0.11 only pin it
+	inLoop   bool   // a loop runs in one of the namespaces
 	index    uint64
 	stamps   map[string]*api.Stamp
 	values   map[variableName]*api.Reply
-	outdated atomic.Bool // the farm no longer has a value that the snapshot needs
+	outdated *atomic.Bool // the farm no longer has a value that the snapshot needs
 }
 
 var errOutdated = fmt.Errorf("%w: a namespace has changed since the first read", ErrConflict)
 
 func newSnapshot(c *Client, stale bool) *snapshot {
-	return &snapshot{c: c, stale: stale, stamps: map[string]*api.Stamp{}, values: map[variableName]*api.Reply{}}
+	return &snapshot{c: c, stale: stale, stamps: map[string]*api.Stamp{}, values: map[variableName]*api.Reply{}, outdated: new(atomic.Bool)}
+}
+
+// lose marks the snapshot as outdated, and returns errOutdated.
+func (s *snapshot) lose() error {
+	s.outdated.Store(true)
+	return errOutdated
 }
 
 // load reads a variable of several namespaces, unless the snapshot has it.
@@ -53,34 +61,67 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 		}
 	}
 	for len(keys) > 0 {
-		batch := keys[:min(len(keys), api.MaxReadVariables)]
-		unchanged, advances := s.conditions(batch)
-		r, err := s.request(ctx, &api.ReadVariables{Keys: batch, Unchanged: unchanged, Pin: s.pin && advances, Task: s.task})
+		r, err := s.fetch(ctx, keys, false)
 		if err != nil {
 			return err
 		}
-		list := r.GetVariables()
-		if n := len(list.GetValues()); n == 0 || n > len(batch) {
-			return fmt.Errorf("%w: the node has answered with %d of %d variables", ErrInvalid, n, len(batch))
-		}
-		s.inLoop = s.inLoop || list.InLoop
-		if advances {
-			s.index, s.pinned = list.Index, list.Pinned
-		}
-		for _, stamp := range list.Stamps {
-			if stamp.Namespace != "" {
-				s.stamps[stamp.Namespace] = stamp
-			}
-		}
-		for i, v := range list.Values {
-			if v.Error.GetCode() == api.Code_DENIED && s.stamps[batch[i].Namespace] != nil {
-				s.denied = true
-			}
-			s.values[variableName{batch[i].Namespace, key}] = &api.Reply{Age: r.Age, Error: v.Error, Result: &api.Reply_Variable{Variable: v.Variable}}
-		}
-		keys = keys[len(list.Values):]
+		keys = s.keep(keys, r)
 	}
 	return nil
+}
+
+// fetch makes one request for variables. The answer has the first of them, and at least one if there are any.
+func (s *snapshot) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*api.Reply, error) {
+	q := &api.ReadVariables{Keys: keys[:min(len(keys), api.MaxReadVariables)], Task: s.task, TypesOnly: typesOnly}
+	advances := false
+	if !s.held {
+		q.Unchanged, advances = s.conditions(q.Keys)
+		q.Pin = s.pin && advances
+	}
+	if s.index == 0 {
+		q.Scan = s.scan
+	}
+	r, err := s.request(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	list := r.GetVariables()
+	if n := len(list.GetValues()); n < min(len(keys), 1) || n > len(q.Keys) {
+		return nil, fmt.Errorf("%w: the node has answered with %d of %d variables", ErrInvalid, n, len(q.Keys))
+	}
+	s.inLoop = s.inLoop || list.GetInLoop()
+	if advances {
+		s.index, s.pinned, s.held = list.GetIndex(), list.GetPinned(), list.GetHeld()
+	}
+	if !s.held {
+		s.keepStamps(list)
+	}
+	return r, nil
+}
+
+func (s *snapshot) keepStamps(list *api.VariableList) {
+	for _, stamp := range list.GetStamps() {
+		if stamp.Namespace != "" {
+			s.stamps[stamp.Namespace] = stamp
+		}
+	}
+}
+
+// keep stores the values of an answer, and returns the keys that it lacks.
+func (s *snapshot) keep(keys []*api.GetKey, r *api.Reply) (rest []*api.GetKey) {
+	values := r.GetVariables().GetValues()
+	for i, v := range values {
+		if v.Error.GetCode() == api.Code_DENIED && s.stamps[keys[i].Namespace] != nil {
+			s.denied = true
+		}
+		s.values[variableName{keys[i].Namespace, keys[i].Key}] = replyOf(r, v)
+	}
+	return keys[len(values):]
+}
+
+// replyOf returns one value of an answer in the form of the answer to a single read.
+func replyOf(list *api.Reply, v *api.VariableOrError) *api.Reply {
+	return &api.Reply{Age: list.Age, Error: v.Error, Result: &api.Reply_Variable{Variable: v.Variable}}
 }
 
 // conditions returns the stamps that must be current for a read. If the read has a new namespace,
@@ -92,7 +133,7 @@ func (s *snapshot) conditions(keys []*api.GetKey) (unchanged []*api.Stamp, advan
 		}
 		unchanged = append(unchanged, s.stamps[k.Namespace])
 	}
-	return unchanged, false
+	return unchanged, s.index == 0
 }
 
 func (s *snapshot) reads() []*api.Stamp { return slices.Collect(maps.Values(s.stamps)) }
@@ -101,10 +142,13 @@ func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Repl
 	if s.pinned {
 		q.At = s.index
 	}
+	if s.held {
+		q.Scan = s.scan
+	}
 	r, err := s.c.conn.Do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}}, false)
-	if errors.Is(err, ErrConflict) {
-		s.outdated.Store(true)
-		return nil, errOutdated
+	ignoresHold := err == nil && s.held && !r.GetVariables().GetHeld() // a node of release 0.11 has become the leader
+	if errors.Is(err, ErrConflict) || ignoresHold {
+		return nil, s.lose()
 	}
 	return r, err
 }
@@ -118,16 +162,17 @@ func (s *snapshot) use(name variableName, fn func(*api.Reply) error) error {
 	if err := fn(r); !errors.Is(err, chunk.ErrMismatch) {
 		return err
 	}
-	s.outdated.Store(true)
-	return errOutdated
+	return s.lose()
 }
 
 // evaluate runs a task that computes the JSON of a variable, whose name is its source. The result
 // belongs to the index of the snapshot.
 func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	if s.inLoop && !s.pinned && !s.mayHold { // only a pinned index lets the task see the same round
-		s.outdated.Store(true)
-		return nil, errOutdated
+		return nil, s.lose()
+	}
+	if s.stale && s.pinned { // only the leader runs tasks at a pinned index
+		return nil, s.lose()
 	}
 	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.stamps[t.Namespace]}}
 	if s.mayHold || s.pinned { // a task in the namespace would wait for the reader, and sees only the present
@@ -157,45 +202,47 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	return info, err
 }
 
-// viewReadBytes limits the large values that a view downloads and decodes at the same time. Two values always fit.
-const viewReadBytes = 12 << 20
-
-// snapshotTries is the number of tries to read a view at one moment.
-const snapshotTries = 5
-
 var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm could not keep one version of them: read fewer or smaller values", ErrConflict)
+
+// scanVariable is View.Scan for the functions that return a variable of all namespaces. Their results must fit
+// View.Names, so it does not match patterns again.
+func (v *View) scanVariable(ctx context.Context, key string, read func(*Scan) error) error {
+	var question sync.WaitGroup // the check for loops runs beside the read, and so adds no round trip
+	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
+	defer question.Wait()
+	fixed := *v
+	fixed.selection = ""
+	err := fixed.Scan(ctx, ScanOptions{Variables: []string{key}, Repeatable: true}, read)
+	if errors.Is(err, errMomentLost) { // these functions have no option for pages
+		return errKeptChanging
+	}
+	return err
+}
 
 // eachValue is View.each for a function that reads the variable key. All values belong to one moment.
 // If that is impossible, the error is errKeptChanging.
 func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
-	var question sync.WaitGroup // the check for loops runs beside the read, and so adds no round trip
-	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
-	defer question.Wait()
-	for try := range snapshotTries {
-		s := newSnapshot(v.c, v.stale && try == 0) // only the leader runs tasks at a pinned index
-		s.pin = try > 0
-		err := s.load(ctx, key, v.names)
-		if !s.outdated.Load() {
-			credit := semaphore.NewWeighted(viewReadBytes)
-			err = v.each(func(i int, n *Namespace) error {
-				n.snapshot = s
-				if err != nil {
-					return fmt.Errorf("get %s in %s: %w", key, n.name, err)
-				}
-				size := int64(min(s.values[variableName{n.name, key}].GetVariable().GetParts().GetSize(), viewReadBytes/2))
-				if credit.Acquire(ctx, size) != nil {
-					return conn.ContextError(ctx)
-				}
-				defer credit.Release(size)
-				return fn(i, n)
-			})
-		}
-		if !s.outdated.Load() {
-			return err
-		}
+	errs := make([]error, len(v.names))
+	err := v.scanVariable(ctx, key, func(s *Scan) error {
+		return s.pass(ctx, passOptions{share: viewReadBytes / 2}, func(r *Row) func() error {
+			errs[r.position] = fn(r.position, r.reader())
+			return func() error { return nil }
+		})
+	})
+	if err != nil {
+		return v.failRead(key, err)
 	}
-	if len(v.names) == 1 { // one read is one moment
-		return v.each(fn)
-	}
-	return v.each(func(_ int, n *Namespace) error { return fmt.Errorf("get %s in %s: %w", key, n.name, errKeptChanging) })
+	return v.errorOf(errs)
+}
+
+// wholeReadError marks the error of a read that has no results in any namespace.
+type wholeReadError struct{ error }
+
+func (e *wholeReadError) Unwrap() error { return e.error }
+
+// failRead returns the error of a read that has failed in all namespaces.
+func (v *View) failRead(key string, err error) error {
+	return v.each(func(_ int, n *Namespace) error {
+		return fmt.Errorf("get %s in %s: %w", key, n.name, &wholeReadError{err})
+	})
 }

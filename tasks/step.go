@@ -114,6 +114,8 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 		return fmt.Errorf("%w: a task for all namespaces of a view has no Namespace and no unique key", ErrInvalid)
 	case len(v.names) == 0:
 		return errEmptyView
+	case v.CheckSize() != nil:
+		return v.CheckSize()
 	case o.Resume != nil && t.ID == "":
 		return fmt.Errorf("%w: --resume (Resume) needs the ID of the step", ErrInvalid)
 	case o.StoreEvery != 0:

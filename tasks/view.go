@@ -21,11 +21,12 @@ const viewParallel = 64
 // have still changed, and the error is a *ViewError that lists the failures. A running loop gets the change
 // in all its namespaces between the same two rounds.
 type View struct {
-	c        *Client
-	names    []string
-	stale    bool
-	messages messageChoice
-	id       string // see WithID
+	c         *Client
+	names     []string
+	selection string // from which Select has made the view, or empty
+	stale     bool
+	messages  messageChoice
+	id        string // see WithID
 }
 
 // View returns a view of the named namespaces, in the given order without duplicates. See also
@@ -120,6 +121,11 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 		})
 	}
 	all.Wait()
+	return v.errorOf(errs)
+}
+
+// errorOf returns the *ViewError for the errors of all namespaces, or nil if none has failed.
+func (v *View) errorOf(errs []error) error {
 	var failed []*NamespaceError
 	for i, err := range errs {
 		if err != nil {
@@ -167,7 +173,7 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 		out[i], err = n.Variable(ctx, key)
 		return err
 	})
-	if errors.Is(err, errKeptChanging) {
+	if errors.As(err, new(*wholeReadError)) { // earlier tries can have left values of other moments
 		clear(out)
 	}
 	return out, err

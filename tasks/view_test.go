@@ -36,8 +36,8 @@ func TestPatterns(t *testing.T) {
 	for in, want := range map[string]error{
 		"": ErrInvalid, "a,": ErrInvalid, ",a": ErrInvalid, "c{": ErrInvalid, "c}": ErrInvalid, "c{0..3": ErrInvalid, "c}0..3{": ErrInvalid,
 		"c{a..b}": ErrInvalid, "c{..3}": ErrInvalid, "c{0..}": ErrInvalid, "c{0.3}": ErrInvalid, "c{-1..3}": ErrInvalid, "c{{0..1}}": ErrInvalid,
-		"c[": ErrInvalid, "c{0..10000}": ErrLimit, "c{0..9}{0..9999}": ErrLimit, "c{0..99999999999999999999}": ErrInvalid,
-		"a{1..9999},b{1..9999}": ErrLimit,
+		"c[": ErrInvalid, "c{0..1000000}": ErrLimit, "c{0..999}{0..9999}": ErrLimit, "c{0..99999999999999999999}": ErrInvalid,
+		"a{1..1000}{1..1000},b": ErrLimit,
 	} {
 		if got, err := patterns(in); !errors.Is(err, want) {
 			t.Errorf("%s: %d names, %v", in, len(got), err)

@@ -88,6 +88,24 @@ func (m *machine) Pin() uint64 {
 	return m.index
 }
 
+// Hold implements store.Machine.
+func (m *machine) Hold(scan uint64) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.records.Hold(scan, m.index, m.state, &m.mu, m.state.Settle)
+	return m.index
+}
+
+// Release implements store.Machine.
+func (m *machine) Release(scan, index uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.records.Release(scan, index)
+}
+
+// Moment implements store.Machine.
+func (m *machine) Moment(index uint64) *scheduler.Moment { return m.records.Moment(index) }
+
 // Pinned implements store.Machine.
 func (m *machine) Pinned(index uint64, names []string) *scheduler.State {
 	s, err := m.records.Pinned(index, names)

@@ -1,6 +1,7 @@
 package overlay
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"strings"
@@ -16,11 +17,13 @@ import (
 // A reader can pin the current log index. From then on the overlay remembers the values that it replaces
 // in the records of namespaces, so that the reader sees one version however long it takes. No writer waits
 // for it. Pins are in the memory of one node, and no part of the state.
+//
+// A scan holds its pin, see hold.go.
 
 const (
 	// pinIdle is the time after which a pin ends if nobody uses it. It can take up to twice as long.
 	pinIdle = 30 * time.Second
-	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end.
+	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end, and those of scans end last.
 	MaxPastBytes = 256 << 20
 	// On a small node, the limit is the memory divided by pastParts. Any handler that runs again pins an index, so a busy
 	// leader often reaches the limit.
@@ -29,21 +32,32 @@ const (
 	pastEntryBytes = 128
 	// pastGroupBytes is the memory for a set in past.groups that has few keys.
 	pastGroupBytes = 320
+	// The values of ended pins are forgotten in portions, between which the state is unlocked.
+	tidyPortion = 1000
+	tidyPause   = time.Millisecond
 )
 
 // past has the pins and the values that they need. The lock of the state guards it.
 type past struct {
+	lock  sync.Locker
+	limit int // of bytes
+
 	pins   []*pin                     // the oldest first
+	held   []*pin                     // those that scans hold
+	ended  []*pin                     // no longer in pins, but some of their keys are still in values
 	values map[string][]pastValue     // by key, the oldest first
 	groups map[string]map[string]bool // keys of values by group, see groupOf
 	bytes  int
-	limit  int // of bytes
+
+	isTidying bool // a timer will call tidy
 }
 
 type pin struct {
-	index uint64
-	keys  []string    // records that changed while this was the newest pin
-	used  atomic.Bool // since the last sweep
+	index    uint64
+	keys     []string    // records that have a pastValue with this index
+	used     atomic.Bool // since the last sweep
+	isShared bool        // it has a reader that is no scan, and so never releases it
+	hold     *hold       // nil unless a scan holds it
 }
 
 // pastValue is the value of a record at a pinned index, and at the earlier ones since its previous
@@ -60,7 +74,7 @@ func (o *Overlay) remember(key string) {
 		return
 	}
 	newest, list := p.pins[len(p.pins)-1], p.values[key]
-	if len(list) > 0 && list[len(list)-1].index == newest.index {
+	if len(list) > 0 && list[len(list)-1].index >= newest.index {
 		return
 	}
 	value := o.Get(key)
@@ -71,38 +85,122 @@ func (o *Overlay) remember(key string) {
 		p.bytes += pastGroupBytes
 	}
 	p.groups[group][key] = true
-	for p.bytes += pastEntryBytes + len(key) + len(value); p.bytes > p.limit; {
-		p.dropOldest()
+	p.grow(pastEntryBytes + len(key) + len(value))
+}
+
+// grow counts further memory, and ends pins until the rest fits.
+func (p *past) grow(bytes int) {
+	for p.bytes += bytes; p.bytes > p.limit; {
+		if len(p.ended) > 0 {
+			p.forgetOne()
+			continue
+		}
+		p.end(max(slices.IndexFunc(p.pins, func(x *pin) bool { return x.hold == nil }), 0))
 	}
 }
 
-func (p *past) dropOldest() {
-	for _, key := range p.pins[0].keys {
-		list := p.values[key]
-		p.bytes -= pastEntryBytes + len(key) + len(list[0].value)
-		list[0] = pastValue{}
-		p.values[key] = list[1:]
-		if len(list) > 1 {
-			continue
-		}
-		delete(p.values, key)
-		group := groupOf(key)
-		delete(p.groups[group], key)
-		if len(p.groups[group]) == 0 {
-			delete(p.groups, group)
-			p.bytes -= pastGroupBytes
+// end ends the pin at a position.
+func (p *past) end(at int) {
+	x := p.pins[at]
+	p.pins = deleteNearFront(p.pins, at)
+	p.retire(x)
+	p.startTidying()
+}
+
+// deleteNearFront removes an element by moving those before it.
+func deleteNearFront[T any](list []T, at int) []T {
+	copy(list[1:], list[:at])
+	clear(list[:1])
+	return list[1:]
+}
+
+// retire records that a pin has left the list.
+func (p *past) retire(x *pin) {
+	p.endHold(x)
+	p.ended = append(p.ended, x)
+}
+
+// startTidying frees the values that no pin needs. It does so at once if no pin is left.
+func (p *past) startTidying() {
+	switch {
+	case len(p.pins) == 0:
+		p.ended, p.values, p.groups, p.bytes = nil, map[string][]pastValue{}, map[string]map[string]bool{}, 0
+	case len(p.ended) > 0 && !p.isTidying:
+		p.isTidying = true
+		time.AfterFunc(tidyPause, p.tidy)
+	}
+}
+
+func (p *past) tidy() {
+	p.lock.Lock()
+	defer p.lock.Unlock()
+	for i := 0; i < tidyPortion && len(p.ended) > 0; i++ {
+		p.forgetOne()
+	}
+	p.isTidying = false
+	p.startTidying()
+}
+
+// forgetOne takes one value away from the first ended pin. The pin before it inherits that value if it has none
+// for the record, because the record has then not changed between the two.
+func (p *past) forgetOne() {
+	x := p.ended[0]
+	if len(x.keys) == 0 {
+		p.ended, p.bytes = deleteNearFront(p.ended, 0), p.bytes-pastEntryBytes
+		return
+	}
+	key := x.keys[0]
+	x.keys = x.keys[1:]
+	list := p.values[key]
+	at := sort.Search(len(list), func(i int) bool { return list[i].index >= x.index })
+	if older, _ := p.find(x.index + 1); older > 0 {
+		if heir := p.pins[older-1]; at == 0 || list[at-1].index < heir.index {
+			list[at].index, heir.keys = heir.index, append(heir.keys, key)
+			return
 		}
 	}
-	p.pins[0] = nil
-	p.pins, p.bytes = p.pins[1:], p.bytes-pastEntryBytes
+	p.bytes -= pastEntryBytes + len(key) + len(list[at].value)
+	p.values[key] = deleteNearFront(list, at)
+	if len(list) > 1 {
+		return
+	}
+	delete(p.values, key)
+	group := groupOf(key)
+	delete(p.groups[group], key)
+	if len(p.groups[group]) == 0 {
+		delete(p.groups, group)
+		p.bytes -= pastGroupBytes
+	}
+}
+
+// find returns the position of the first pin whose index is at least the given one, and whether the two are equal.
+func (p *past) find(index uint64) (at int, found bool) {
+	if p == nil {
+		return 0, false
+	}
+	return slices.BinarySearchFunc(p.pins, index, func(x *pin, index uint64) int { return cmp.Compare(x.index, index) })
+}
+
+// use returns the pin of an index, or nil if it has ended. The next sweep then leaves that pin alone.
+func (p *past) use(index uint64) *pin {
+	at, found := p.find(index)
+	if !found {
+		return nil
+	}
+	p.pins[at].used.Store(true)
+	return p.pins[at]
 }
 
 // Pin keeps the namespaces of the current log index readable with Pinned. It calls settle before a new pin begins, which
 // must write the changes that the state has only in memory. The caller must hold lock, under which the pins later end.
 func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
+	o.pin(index, lock, settle).isShared = true
+}
+
+func (o *Overlay) pin(index uint64, lock sync.Locker, settle func()) *pin {
 	if o.past == nil {
 		limit := min(MaxPastBytes, budget.PartOfMemory(pastParts))
-		o.past = &past{values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, limit: int(limit)}
+		o.past = &past{lock: lock, values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, limit: int(limit)}
 		time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 	}
 	p := o.past
@@ -110,10 +208,11 @@ func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
 		settle()
 		p.pins, p.bytes = append(p.pins, &pin{index: index}), p.bytes+pastEntryBytes
 	}
-	p.pins[len(p.pins)-1].used.Store(true)
+	return p.use(index)
 }
 
-// SweepPins ends the oldest pins that nobody has used since the last sweep. A timer calls it while there are pins.
+// SweepPins ends the pins that nobody has used since the last sweep, and those that were held for too long. A timer calls
+// it while there are pins.
 func (o *Overlay) SweepPins(lock sync.Locker) {
 	lock.Lock()
 	defer lock.Unlock()
@@ -121,15 +220,21 @@ func (o *Overlay) SweepPins(lock sync.Locker) {
 	if p == nil {
 		return
 	}
-	for len(p.pins) > 0 && !p.pins[0].used.Load() {
-		p.dropOldest()
+	for _, x := range p.held {
+		x.hold.age += pinIdle
 	}
+	p.pins = slices.DeleteFunc(p.pins, func(x *pin) bool {
+		isOverdue := x.hold != nil && x.hold.age > MaxHold
+		if x.used.Swap(false) && !isOverdue {
+			return false
+		}
+		p.retire(x)
+		return true
+	})
+	p.startTidying()
 	if len(p.pins) == 0 {
 		o.past = nil
 		return
-	}
-	for _, x := range p.pins {
-		x.used.Store(false)
 	}
 	time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 }
@@ -145,16 +250,11 @@ func (o *Overlay) PastBytes() int {
 // Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin has ended.
 // An error means that a record is damaged.
 func (o *Overlay) Pinned(index uint64, names []string) (*scheduler.State, error) {
-	p := o.past
-	if p == nil {
+	x := o.past.use(index)
+	if x == nil {
 		return nil, nil
 	}
-	i := sort.Search(len(p.pins), func(i int) bool { return p.pins[i].index >= index })
-	if i == len(p.pins) || p.pins[i].index != index {
-		return nil, nil
-	}
-	p.pins[i].used.Store(true)
-	return scheduler.LoadNamespaces(pinnedRecords{o, index}, names)
+	return scheduler.LoadNamespaces(pinnedRecords{o, x}, names)
 }
 
 // Part returns a chunk that the current state has or that a pin keeps. It returns nil for other chunks, and for those in
@@ -183,13 +283,16 @@ func (r keptRecords) Get(key string) []byte {
 // pinnedRecords reads the records of namespaces at a pinned index.
 type pinnedRecords struct {
 	*Overlay
-	index uint64
+	at *pin
 }
+
+// Moment lets the scheduler read the members of loops as they were at the index.
+func (r pinnedRecords) Moment() *scheduler.Moment { return r.at.moment() }
 
 // replaced returns the value of a record at the index, if the record has changed since.
 func (r pinnedRecords) replaced(key string) (value []byte, changed bool) {
 	list := r.past.values[key]
-	if i := sort.Search(len(list), func(i int) bool { return list[i].index >= r.index }); i < len(list) {
+	if i := sort.Search(len(list), func(i int) bool { return list[i].index >= r.at.index }); i < len(list) {
 		return list[i].value, true
 	}
 	return nil, false

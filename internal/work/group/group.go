@@ -14,6 +14,8 @@ import (
 const (
 	// MaxNames is the greatest number of names and patterns in a group, with those that its ranges stand for.
 	MaxNames = 10_000
+	// MaxRead replaces MaxNames for a group that is only read. It is the limit of namespaces in a farm.
+	MaxRead = 1_000_000
 	// maxPartBytes is the greatest length of one pattern or range. Each number of a range gets a copy of that text.
 	maxPartBytes = 4 * names.MaxBytes
 )
@@ -37,7 +39,10 @@ func Refuse(text, reason string) error {
 }
 
 // Expand returns the names and patterns of a group in their order, without ranges.
-func Expand(text string) ([]string, error) {
+func Expand(text string) ([]string, error) { return ExpandUpTo(text, MaxNames) }
+
+// ExpandUpTo is Expand with another limit than MaxNames.
+func ExpandUpTo(text string, limit int) ([]string, error) {
 	var out []string
 	for rest, more := text, true; more; {
 		var part string
@@ -48,7 +53,7 @@ func Expand(text string) ([]string, error) {
 		if len(part) > maxPartBytes {
 			return nil, fmt.Errorf("%s has %d bytes, but a name has at most %d", names.Quote(part), len(part), names.MaxBytes)
 		}
-		expanded, err := expandRanges(part)
+		expanded, err := expandRanges(part, limit)
 		if err != nil {
 			return nil, err
 		}
@@ -58,8 +63,8 @@ func Expand(text string) ([]string, error) {
 			}
 		}
 		out = append(out, expanded...)
-		if len(out) > MaxNames {
-			return nil, limitErrorf("%s selects more than %d namespaces", names.Quote(text), MaxNames)
+		if len(out) > limit {
+			return nil, limitErrorf("%s selects more than %d namespaces", names.Quote(text), limit)
 		}
 	}
 	return out, nil
@@ -80,7 +85,7 @@ func cutPart(text string) (part, rest string, found bool) {
 }
 
 // expandRanges returns the names that the ranges of a pattern stand for. The last range varies fastest.
-func expandRanges(pattern string) ([]string, error) {
+func expandRanges(pattern string, limit int) ([]string, error) {
 	before, rest, found := strings.Cut(pattern, "{")
 	inside, after, closed := strings.Cut(rest, "}")
 	if strings.Contains(before, "}") || found && !closed {
@@ -89,16 +94,16 @@ func expandRanges(pattern string) ([]string, error) {
 	if !found {
 		return []string{pattern}, nil
 	}
-	tails, err := expandRanges(after)
+	tails, err := expandRanges(after, limit)
 	if err != nil {
 		return nil, err
 	}
-	numbers, err := rangeOf(inside)
+	numbers, err := rangeOf(inside, limit)
 	if err != nil {
 		return nil, err
 	}
-	if len(numbers)*len(tails) > MaxNames {
-		return nil, limitErrorf("%q selects more than %d namespaces", pattern, MaxNames)
+	if len(numbers)*len(tails) > limit {
+		return nil, limitErrorf("%q selects more than %d namespaces", pattern, limit)
 	}
 	out := make([]string, 0, len(numbers)*len(tails))
 	for _, n := range numbers {
@@ -111,7 +116,7 @@ func expandRanges(pattern string) ([]string, error) {
 
 // rangeOf returns the numbers of a range such as "0..3". "00..11" has leading zeros, and "3..0"
 // counts down.
-func rangeOf(s string) ([]string, error) {
+func rangeOf(s string, limit int) ([]string, error) {
 	from, to, ok := strings.Cut(s, "..")
 	a, err1 := strconv.ParseUint(from, 10, 32)
 	b, err2 := strconv.ParseUint(to, 10, 32)
@@ -122,8 +127,8 @@ func rangeOf(s string) ([]string, error) {
 	if from[0] == '0' && len(from) > 1 || to[0] == '0' && len(to) > 1 {
 		width = max(len(from), len(to))
 	}
-	if n := max(a, b) - min(a, b) + 1; n > MaxNames {
-		return nil, limitErrorf("{%s} selects %d namespaces, the limit is %d", s, n, MaxNames)
+	if n := max(a, b) - min(a, b) + 1; n > uint64(limit) {
+		return nil, limitErrorf("{%s} selects %d namespaces, the limit is %d", s, n, limit)
 	}
 	var out []string
 	for i := a; ; {

@@ -24,8 +24,30 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	answer := func() { n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: l.list}}) }
-	n.store.FSM.View(l.readPage)
+	isLost := false
+	readPage := func(s *scheduler.State) {
+		if q.At != 0 {
+			l.moment = n.store.FSM.Moment(q.At)
+			isLost = l.moment == nil
+			l.existed = func(name string) bool { return n.shownAt(s, q.At, []string{name}).Stamp(name).Version > 0 }
+		}
+		switch {
+		case isLost:
+			l.done = true
+		case l.moment != nil && q.RemovedFrom != 0:
+			l.readRemoved(q.RemovedFrom - 1)
+		default:
+			l.readPage(s)
+		}
+	}
+	answer := func() {
+		if isLost {
+			c.Fail(api.Code_CONFLICT, holdEnded)
+			return
+		}
+		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: l.list}})
+	}
+	n.store.FSM.View(readPage)
 	if l.done {
 		answer()
 		return
@@ -36,7 +58,7 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 				c.Fail(api.Code_UNAVAILABLE, "the node is stopping")
 				return
 			}
-			n.store.FSM.View(l.readPage)
+			n.store.FSM.View(readPage)
 		}
 		answer()
 	})
@@ -46,11 +68,18 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 // list, so a list that skips no names belongs to one moment.
 const namespacesPerView = MaxNamespacesList + 1
 
+// namespacesPerHeldView replaces namespacesPerView for a list at a held log index, which belongs to one moment anyway.
+const namespacesPerHeldView = 500
+
 // listing collects the namespaces for one answer.
 type listing struct {
 	wanted  *group.Filter
 	limited *scheduler.Token // nil if the caller sees all namespaces
 	limit   int
+
+	namesOnly bool
+	moment    *scheduler.Moment      // nil for a list of the present
+	existed   func(name string) bool // at that moment
 
 	next string // first name that is not examined yet
 	list *api.NamespaceList
@@ -62,22 +91,27 @@ func newListing(q *api.ListNamespaces, limit int, limited *scheduler.Token) (*li
 	if err != nil {
 		return nil, err
 	}
-	return &listing{wanted: wanted, limited: limited, limit: limit, next: max(q.From, wanted.Prefix()), list: &api.NamespaceList{}}, nil
+	return &listing{wanted: wanted, limited: limited, limit: limit, namesOnly: q.NamesOnly || q.At != 0,
+		next: max(q.From, wanted.Prefix()), list: &api.NamespaceList{At: q.At}}, nil
 }
 
 // readPage examines up to namespacesPerView further namespaces.
 func (l *listing) readPage(s *scheduler.State) {
-	for left := namespacesPerView; left > 0; {
+	left := namespacesPerView
+	if l.moment != nil {
+		left = namespacesPerHeldView
+	}
+	for left > 0 {
 		size := min(left, max(l.limit+1, 100)) // usually the first names fill the list
 		page := s.Namespaces(l.next, size)
 		for _, found := range page {
 			if !l.add(s, found) {
-				l.done = true
+				l.finish()
 				return
 			}
 		}
 		if len(page) < size {
-			l.done = true
+			l.finish()
 			return
 		}
 		l.next = page[size-1].Name + "\x00"
@@ -85,15 +119,44 @@ func (l *listing) readPage(s *scheduler.State) {
 	}
 }
 
+func (l *listing) finish() {
+	l.done = true
+	if l.moment != nil && !l.list.More && len(l.moment.Removed) > 0 {
+		l.list.RemovedNext = 1
+	}
+}
+
+// readRemoved lists namespaces that were removed since the moment, from a position in their list.
+func (l *listing) readRemoved(from uint64) {
+	rest := l.moment.Removed[min(from, uint64(len(l.moment.Removed))):]
+	if len(rest) > namespacesPerHeldView {
+		rest = rest[:namespacesPerHeldView]
+		l.list.RemovedNext = from + namespacesPerHeldView + 1
+	}
+	for _, name := range rest {
+		if l.accepts(name) && l.existed(name) {
+			l.list.Namespaces = append(l.list.Namespaces, &api.Namespace{Name: name})
+		}
+	}
+	l.done = true
+}
+
+func (l *listing) accepts(name string) bool {
+	return l.wanted.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == scheduler.OK)
+}
+
 // add adds a namespace to the list if it belongs there. It reports whether later ones can belong there.
 func (l *listing) add(s *scheduler.State, n *scheduler.NamespaceRecord) bool {
 	switch {
 	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):
 		return false
-	case !l.wanted.Accepts(n.Name), l.limited != nil && l.limited.CoversNamespace(n.Name).Code != scheduler.OK:
+	case !l.accepts(n.Name):
+	case l.moment != nil && !l.moment.Follows(n) && !l.existed(n.Name):
 	case len(l.list.Namespaces) == l.limit:
 		l.list.More = true
 		return false
+	case l.namesOnly:
+		l.list.Namespaces = append(l.list.Namespaces, &api.Namespace{Name: n.Name})
 	default:
 		v := namespaceView(s, n)
 		v.Engine = listedEngine(s, n.Name)

@@ -27,6 +27,10 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
 		return
 	}
+	if q.GetScan() != 0 {
+		n.serveScan(c, q)
+		return
+	}
 	var pinned uint64
 	if q.GetPin() {
 		pinned = n.store.FSM.Pin()
@@ -38,7 +42,7 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 			if q.GetTask() != "" { // the report of the task must name the present versions
 				return n.contentAt(now, index, names)
 			}
-			return n.contentAt(now, index, names).AfterRounds(names, now.Membership)
+			return n.shownAt(now, index, names)
 		}
 		s := stateAt(pinned)
 		out.Index, out.Pinned = cmp.Or(pinned, index), pinned != 0
@@ -139,9 +143,14 @@ func (n *Service) addVariables(out *api.VariableList, now, s *scheduler.State, k
 		if r.Error == nil {
 			r.Variable, r.Error = n.encodedVariable(now, s, k)
 		}
-		out.Values, size = append(out.Values, r), size+proto.Size(r)
-		if r.Variable.GetParts() != nil {
-			size += largeValueCost
-		}
+		out.Values, size = append(out.Values, r), size+readCost(r)
 	}
+}
+
+// readCost returns what a value counts towards maxReadBytes.
+func readCost(r *api.VariableOrError) int {
+	if r.Variable.GetParts() != nil {
+		return proto.Size(r) + largeValueCost
+	}
+	return proto.Size(r)
 }

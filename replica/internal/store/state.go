@@ -14,9 +14,12 @@ type Machine interface {
 	Applied() uint64
 	WaitApplied(ctx context.Context, index uint64) error
 	Pin() uint64
+	Hold(scan uint64) uint64
+	Release(scan, index uint64)
 
 	// These methods work only inside a view.
 	Pinned(index uint64, names []string) *scheduler.State
+	Moment(index uint64) *scheduler.Moment
 	Part(chunk.Hash) []byte
 	InChunkFile(chunk.Hash) bool
 }

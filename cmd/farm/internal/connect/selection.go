@@ -11,6 +11,15 @@ import (
 // SelectionHelp describes the argument NS in help texts.
 const SelectionHelp = "NS may be a list (a,b), a glob ('c*') or a range ('c{0..3}')."
 
+// Select is Client.Select for a command that sends a request for each namespace, and so takes at most tasks.MaxView.
+func (c *Connection) Select(ctx context.Context, selection string) (*tasks.View, error) {
+	v, err := c.Client.Select(ctx, selection)
+	if err != nil {
+		return nil, err
+	}
+	return v, v.CheckSize()
+}
+
 // SelectNamespaces returns the namespaces of a selection. many reports whether the
 // selection could name several. Commands use it to decide whether output lines begin with
 // the namespace, so the format does not depend on the current number.

@@ -1,0 +1,205 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"farm/api"
+	"farm/tasks/internal/conn"
+)
+
+// A pass of a scan has three stages, which work at the same time. One goroutine fetches the next page. Others prepare
+// the rows of the page before, which includes the download of large values. The caller's goroutine emits the rows in order.
+
+const (
+	// keysPerPage is the greatest number of variables in a page, unless one row has more.
+	keysPerPage = 2000
+	// viewReadBytes limits the bytes of the rows that are prepared, and not yet emitted.
+	viewReadBytes = 12 << 20
+)
+
+type passOptions struct {
+	typesOnly bool
+	downloads bool  // fill StoredValue.Unit before prepare; otherwise each read of a large value downloads it
+	share     int64 // the most that one row counts towards viewReadBytes
+}
+
+// preparedRow is a row on its way through a pass.
+type preparedRow struct {
+	ready chan struct{}
+	emit  func() error // read it after ready is closed
+	bytes int64        // its part of viewReadBytes
+}
+
+// pass prepares and emits all rows. With ScanOptions.Pages, it goes on at a new moment after each loss.
+func (s *Scan) pass(ctx context.Context, o passOptions, prepare func(*Row) func() error) error {
+	for next, tries := 0, 1; ; tries++ {
+		emitted, err := s.passFrom(ctx, next, o, prepare)
+		if !errors.Is(err, errMomentLost) || !s.options.Pages {
+			return err
+		}
+		if emitted > 0 {
+			next, tries = next+emitted, 0
+		}
+		if tries == scanTries {
+			s.snapshot.outdated.Store(false) // another start of the whole scan would not help
+			return errKeptChanging
+		}
+		s.end(ctx)
+		s.begin(false, true)
+	}
+}
+
+// passFrom prepares and emits the rows from a position on, while the moment lasts.
+func (s *Scan) passFrom(ctx context.Context, from int, o passOptions, prepare func(*Row) func() error) (emitted int, err error) {
+	work, stop := context.WithCancel(ctx)
+	var stages sync.WaitGroup
+	defer stages.Wait()
+	defer stop()
+
+	var fetchErr error // read it after queue is closed
+	pages, queue := make(chan []*Row), make(chan *preparedRow, viewParallel)
+	credit := semaphore.NewWeighted(viewReadBytes)
+	stages.Go(func() {
+		defer close(pages)
+		fetchErr = s.fetchPages(work, from, o.typesOnly, pages)
+	})
+	stages.Go(func() {
+		defer close(queue)
+		for page := range pages {
+			for i := 0; i < len(page) && work.Err() == nil; i++ {
+				row := page[i]
+				page[i] = nil // its values must not outlast it
+				p := &preparedRow{ready: make(chan struct{}), bytes: min(row.size(), o.share)}
+				if credit.Acquire(work, p.bytes) != nil {
+					break
+				}
+				stages.Go(func() {
+					defer close(p.ready)
+					p.emit = row.prepare(work, o, prepare)
+				})
+				select {
+				case queue <- p:
+				case <-work.Done():
+				}
+			}
+		}
+	})
+
+	for p := range queue {
+		<-p.ready
+		if ctx.Err() != nil {
+			break
+		}
+		if err := p.emit(); err != nil {
+			return emitted, err
+		}
+		emitted, p.emit = emitted+1, nil
+		credit.Release(p.bytes)
+	}
+	switch {
+	case from+emitted == len(s.names):
+		return emitted, nil
+	case ctx.Err() != nil:
+		stages.Wait()
+		if !errors.Is(fetchErr, ctx.Err()) { // otherwise it also says for what the client has waited
+			return emitted, conn.ContextError(ctx)
+		}
+	case errors.Is(fetchErr, errOutdated):
+		return emitted, errMomentLost
+	}
+	return emitted, fetchErr
+}
+
+// fetchPages sends the rows from a position on.
+func (s *Scan) fetchPages(ctx context.Context, from int, typesOnly bool, pages chan<- []*Row) error {
+	for from < len(s.names) {
+		page, err := s.fetchPage(ctx, from, typesOnly)
+		if err != nil {
+			return err
+		}
+		from += len(page)
+		select {
+		case pages <- page:
+		case <-ctx.Done():
+			return conn.ContextError(ctx)
+		}
+	}
+	return nil
+}
+
+// fetchPage returns the rows that begin in one answer, from a position on.
+func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []*Row, err error) {
+	variables := s.options.Variables
+	var keys []*api.GetKey
+	for _, name := range s.names[from:min(from+max(keysPerPage/len(variables), 1), len(s.names))] {
+		for _, key := range variables {
+			keys = append(keys, &api.GetKey{Namespace: name, Key: key})
+		}
+	}
+	for done := 0; done < len(keys); {
+		r, err := s.fetch(ctx, keys[done:], typesOnly)
+		if err != nil {
+			return nil, err
+		}
+		list := r.GetVariables()
+		for i, v := range list.GetValues() {
+			if done%len(variables) == 0 {
+				page = append(page, &Row{Namespace: keys[done].Namespace, position: from + len(page), keys: variables, snapshot: s.snapshot.part()})
+			}
+			row := page[len(page)-1]
+			row.snapshot.values[variableName{row.Namespace, keys[done].Key}] = replyOf(r, v)
+			if i < len(list.Stamps) && list.Stamps[i].Namespace != "" {
+				row.Exists, row.snapshot.stamps[row.Namespace] = list.Stamps[i].Version > 0, list.Stamps[i]
+			}
+			done++
+		}
+		keys = keys[:len(page)*len(variables)] // only the last row needs further answers
+	}
+	return page, nil
+}
+
+// part returns a snapshot of the same moment without values, which another goroutine can use.
+func (s *snapshot) part() *snapshot {
+	part := *s
+	part.stamps, part.values = map[string]*api.Stamp{}, map[variableName]*api.Reply{}
+	return &part
+}
+
+// size returns the stored bytes of the row.
+func (r *Row) size() (bytes int64) {
+	for _, reply := range r.snapshot.values {
+		bytes += int64(reply.GetVariable().GetParts().GetSize()) + int64(len(reply.GetVariable().GetUnit()))
+	}
+	return bytes
+}
+
+// prepare fills Values, and returns the function that emits the row or reports the loss of the moment.
+func (r *Row) prepare(ctx context.Context, o passOptions, prepare func(*Row) func() error) (emit func() error) {
+	r.Values = make([]StoredValue, len(r.keys))
+	for i, key := range r.keys {
+		err := r.snapshot.use(variableName{r.Namespace, key}, func(reply *api.Reply) (err error) {
+			a := reply.GetVariable()
+			r.Values[i] = StoredValue{Type: a.GetType(), Version: a.GetVersion()}
+			if o.downloads {
+				if a.Unit, err = r.reader().encodedValue(ctx, a); err == nil {
+					a.Parts = nil // Row.Variable and Row.Get use the same bytes
+				}
+				r.Values[i].Unit, r.Values[i].Root, r.Values[i].Methods = a.Unit, int(a.Root), a.Methods
+			}
+			return err
+		})
+		if err != nil {
+			r.Values[i].Err = fmt.Errorf("get %s in %s: %w", key, r.Namespace, err)
+		}
+	}
+	emit = prepare(r)
+	if r.snapshot.outdated.Load() {
+		return func() error { return errMomentLost }
+	}
+	return emit
+}
