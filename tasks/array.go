@@ -11,11 +11,9 @@ import (
 	"farm/namespace/value"
 )
 
-// SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the [][]float32 of a file. A new
+// SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the result of [ReadArray]. A new
 // variable gets the type of the array. An existing variable keeps its type, and each number must fit that type exactly: 0.1 is no
 // float32, and -0 is no integer. Otherwise the error is ErrInvalid, and no namespace changes.
-//
-// It serves farm's own tools. Other programs have a [Var].
 func (v *View) SetArray(ctx context.Context, key string, array any) error {
 	x, err := encodeArray(reflect.ValueOf(array))
 	if err != nil {
@@ -26,8 +24,6 @@ func (v *View) SetArray(ctx context.Context, key string, array any) error {
 }
 
 // ScatterArray is like [Var.Scatter] for a slice, with the rules of [View.SetArray].
-//
-// It serves farm's own tools. Other programs have a [Var].
 func (v *View) ScatterArray(ctx context.Context, key string, list any) error {
 	all := reflect.ValueOf(list)
 	if all.Kind() != reflect.Slice {
@@ -40,12 +36,34 @@ func (v *View) ScatterArray(ctx context.Context, key string, list any) error {
 	return v.setArrays(ctx, key, func(i int) *sentValue { return parts[i] })
 }
 
+// SetArrayAs is [View.SetArray] for one namespace. Unless request is empty, the call can be repeated like [Namespace.SetJSONAs].
+//
+// It serves farm's own tools. Other programs have a [Var].
+func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array any) error {
+	x, err := encodeArray(reflect.ValueOf(array))
+	switch {
+	case err != nil:
+		return err
+	case request == "":
+		return n.setValue(ctx, key, x, &api.SetKey{})
+	}
+	return n.setAs(ctx, request, key, x)
+}
+
 func encodeArray(array reflect.Value) (*sentValue, error) {
 	x, err := encode(array, value.Exact)
 	if err == nil {
 		x.strict = true
 	}
 	return x, err
+}
+
+// nothingSet returns the first cause in the error of a view, because the other namespaces have not failed themselves.
+func nothingSet(err error) error {
+	if e, ok := errors.AsType[*NamespaceError](err); ok {
+		return fmt.Errorf("nothing was set: %w", e.Err)
+	}
+	return err
 }
 
 // setArrays converts the arrays for all namespaces before it sets the first one.
@@ -63,7 +81,7 @@ func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sen
 		return n.setError(key, valueError(err))
 	})
 	if err != nil {
-		return v.setNothing(err)
+		return nothingSet(err)
 	}
 	return v.setEach(ctx, key, array)
 }

@@ -127,7 +127,11 @@ func (n *Namespace) changeID(request, key string, value json.RawMessage) string 
 // change. While farm keeps the task of the first call, a repetition has no effect, even if the variable has changed since.
 // The same request with another key or value is ErrConflict.
 func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
-	q := &api.SetKey{Id: n.changeID(request, key, value)}
+	return n.setAs(ctx, request, key, &sentValue{data: value, strict: true})
+}
+
+func (n *Namespace) setAs(ctx context.Context, request, key string, x *sentValue) error {
+	q := &api.SetKey{Id: n.changeID(request, key, x.data)}
 	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the task of an earlier release can have this ID, without a request
 	case errors.Is(err, ErrNotFound):
 		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
@@ -135,7 +139,7 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 	case err != nil:
 		return err
 	}
-	return n.setValue(ctx, key, &sentValue{data: value, strict: true}, q)
+	return n.setValue(ctx, key, x, q)
 }
 
 // setValue sets a variable. q has the options.

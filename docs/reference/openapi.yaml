@@ -242,7 +242,9 @@ paths:
         - $ref: "#/components/parameters/idempotencyKey"
       requestBody:
         required: true
-        content: {application/json: {schema: {nullable: true}}}
+        content:
+          application/json: {schema: {nullable: true}}
+          application/x-npy: {schema: {type: string, format: binary}}
       responses:
         "204": {description: The variable is set.}
         default: {$ref: "#/components/responses/Error"}

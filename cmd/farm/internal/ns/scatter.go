@@ -2,7 +2,6 @@ package ns
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 
@@ -23,7 +22,7 @@ const maxScatter = 256 << 20
 func (a *actions) scatterCommand() *cli.Command {
 	return &cli.Command{
 		Name: "scatter", Usage: "split a list among namespaces, in order", UsageText: "farm scatter [flags] NS KEY FILE...",
-		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md); - is standard input. Each " +
+		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md), or an array of NumPy (.npy), whose first dimension is the list; - is standard input. Each " +
 			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
 			"gets a type that fits the whole list. " + connect.SelectionHelp + " A running loop gets all parts between the same two rounds. In other namespaces, after an interruption, some can have their part and others not; run the command again.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(), setIDFlag())...),
@@ -31,6 +30,12 @@ func (a *actions) scatterCommand() *cli.Command {
 			o := datafile.Reader{Streams: a.io, Paths: args[2:]}
 			if err := o.Configure("scatter", cmdline.DataSettings(c)); err != nil {
 				return err
+			}
+			switch array, err := o.ReadArray(c.Context, tasks.MaxArrayBytes); {
+			case err != nil:
+				return err
+			case array != nil:
+				return a.scatterArray(c, &o, array, args[0], args[1])
 			}
 			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
 			return a.withVariable(c, &o, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
@@ -43,26 +48,30 @@ func (a *actions) scatterCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				return a.runScatter(c.Context, conn, args[0], args[1], c.String("id"), values, c.Bool("json"))
+				return a.runScatter(c.Context, c, conn, args[0], args[1], len(values), func(ctx context.Context, v *tasks.View) error {
+					return v.ScatterJSON(ctx, args[1], values)
+				})
 			})
 		}),
 	}
 }
 
-func (a *actions) runScatter(ctx context.Context, conn *connect.Connection, selection, key, id string, values []json.RawMessage, asJSON bool) error {
+// runScatter calls scatter for the namespaces of a selection, and reports the outcome.
+func (a *actions) runScatter(ctx context.Context, c *cli.Context, conn *connect.Connection, selection, key string, elements int,
+	scatter func(context.Context, *tasks.View) error,
+) error {
 	v, err := conn.Select(ctx, selection)
 	if err != nil {
 		return err
 	}
-	sets := &rerun.Sets{ID: id, Variable: key}
-	err = v.WithID(id).ScatterJSON(sets.Gather(ctx), key, values)
-	if err := a.endSets(sets, cmdline.ReportViewError(a.io, withoutRefused(err, sets))); err != nil {
+	sets := &rerun.Sets{ID: c.String("id"), Variable: key}
+	if err := a.endViewSets(sets, scatter(sets.Gather(ctx), v.WithID(sets.ID))); err != nil {
 		return err
 	}
-	if asJSON {
-		return a.io.PrintJSON(view.ScatterJSON{Key: key, Elements: len(values), Namespaces: v.Names()})
+	if c.Bool("json") {
+		return a.io.PrintJSON(view.ScatterJSON{Key: key, Elements: elements, Namespaces: v.Names()})
 	}
-	a.io.Message("%d elements in %d namespaces", len(values), len(v.Names()))
+	a.io.Message("%d elements in %d namespaces", elements, len(v.Names()))
 	return nil
 }
 

@@ -26,7 +26,7 @@ func (a *actions) setCommand() *cli.Command {
 	return &cli.Command{
 		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON\nfarm set [flags] --in FILE NS KEY",
 		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the JSON that farm get prints. " +
-			"farm refuses a key that has no place, except in a file of --in, a table or JSON Lines. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
+			"farm refuses a key that has no place, except in a file of --in, a table or JSON Lines. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, an array of NumPy (.npy), or a list of the rows of a table or of " +
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
 			&cli.BoolFlag{Name: "strict", Usage: "also refuse the columns and keys of a file that the type of the variable does not have"},
@@ -53,6 +53,12 @@ func (a *actions) setCommand() *cli.Command {
 				return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value, false)
 				})
+			}
+			switch array, err := value.ReadArray(c.Context, tasks.MaxItemBytes); {
+			case err != nil:
+				return err
+			case array != nil:
+				return a.setArray(c, &value.Reader, array, args[0], args[1])
 			}
 			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
 				isPiped := !c.IsSet("in") && args[2] == records.Stdin

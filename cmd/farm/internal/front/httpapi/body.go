@@ -160,7 +160,8 @@ func (c *call) load(body io.Reader, size, more int64) error {
 
 func (c *call) setBody(content []byte) error {
 	c.body = withoutMark(content)
-	if !utf8.Valid(c.body) {
+	isBinary := c.takesArray && isArray(c.body)
+	if !isBinary && !utf8.Valid(c.body) {
 		return badRequest("the body is not UTF-8")
 	}
 	return nil

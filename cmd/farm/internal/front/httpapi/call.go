@@ -34,7 +34,8 @@ type call struct {
 	wait  time.Duration // value of that parameter
 
 	source        *requestBody
-	body          []byte // valid UTF-8
+	takesArray    bool   // the route has bodyOrArray
+	body          []byte // valid UTF-8, or with takesArray a .npy file
 	releaseMemory func() // nil until the request has reserved memory for its body
 	releaseResult func() // nil until it has reserved memory for the result of a task
 

@@ -48,13 +48,15 @@ func setVariable(c *call) error {
 	if err != nil {
 		return err
 	}
-	if !json.Valid(c.body) {
-		return badRequest("the body must be one JSON value; a text needs quotation marks")
-	}
 	ns, key := c.farm.Namespace(c.r.PathValue("namespace")), c.r.PathValue("key")
-	if id == "" {
+	switch {
+	case isArray(c.body):
+		err = c.setArray(ns, id, key)
+	case !json.Valid(c.body):
+		return badRequest("the body must be one JSON value; a text needs quotation marks")
+	case id == "":
 		err = ns.SetJSON(c.ctx, key, c.body)
-	} else {
+	default:
 		err = ns.SetJSONAs(c.ctx, id, key, c.body)
 	}
 	if err != nil {

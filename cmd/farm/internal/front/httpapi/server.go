@@ -67,6 +67,7 @@ const (
 	noBody        bodyUse = iota // see checkUnusedBody
 	wholeBody                    // it gets it in call.body
 	bodyOrArchive                // the same, but it reads an archive itself
+	bodyOrArray                  // like wholeBody, but the body can also be a .npy file
 )
 
 var routes = []route{
@@ -86,7 +87,7 @@ var routes = []route{
 	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
 	{method: http.MethodPost, path: callPath, parameters: []string{"wait"}, serve: callMethod, wait: time.Minute, body: wholeBody},
 	{method: http.MethodGet, path: callPath, parameters: []string{"input", "wait"}, serve: readObject, wait: taskopts.ReadTimeout, body: noBody},
-	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, wholeBody},
+	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, bodyOrArray},
 	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0, noBody},
 }
 
@@ -149,7 +150,7 @@ func (s *Server) serve(rt route, w http.ResponseWriter, r *http.Request, body *r
 	if err != nil {
 		return err
 	}
-	c := &call{budgets: s.budgets, w: w, r: r, wait: rt.wait, source: body}
+	c := &call{budgets: s.budgets, w: w, r: r, wait: rt.wait, source: body, takesArray: rt.body == bodyOrArray}
 	if err := c.readQuery(rt.parameters); err != nil {
 		return err
 	}

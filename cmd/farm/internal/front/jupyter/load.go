@@ -32,6 +32,12 @@ func (r *run) load(s step) error {
 	if err != nil {
 		return err
 	}
+	switch array, err := value.ReadArray(r.work, tasks.MaxItemBytes); {
+	case err != nil:
+		return err
+	case array != nil:
+		return r.loadArray(name, array, typ != nil)
+	}
 	var found *inferred
 	if typ == nil && rereadable {
 		value.Survey = new(records.Survey)
