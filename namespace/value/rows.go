@@ -14,15 +14,15 @@ type (
 
 // The kinds of columns that have a type.
 const (
-	BoolColumn = valuejson.BoolColumn
-	NumberColumn = valuejson.NumberColumn
+	BoolColumn     = valuejson.BoolColumn
+	NumberColumn   = valuejson.NumberColumn
 	DurationColumn = valuejson.DurationColumn
-	TimeColumn = valuejson.TimeColumn
-	TextColumn = valuejson.TextColumn
-	BytesColumn = valuejson.BytesColumn
-	ListColumn = valuejson.ListColumn
-	MapColumn = valuejson.MapColumn
-	StructColumn = valuejson.StructColumn
+	TimeColumn     = valuejson.TimeColumn
+	TextColumn     = valuejson.TextColumn
+	BytesColumn    = valuejson.BytesColumn
+	ListColumn     = valuejson.ListColumn
+	MapColumn      = valuejson.MapColumn
+	StructColumn   = valuejson.StructColumn
 )
 
 // NewRows returns Rows without values.

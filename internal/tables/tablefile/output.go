@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 
@@ -16,10 +17,20 @@ import (
 // Output is a data file that is being written. Finish completes its content, and Commit then puts it in the place
 // of the old file. The caller must call Discard.
 type Output struct {
-	*atomicfile.File
+	replacement
+	File       *os.File // for a format that is built in place, instead of Write
 	content    records.Output
 	buffered   *bufio.Writer
 	compressor io.WriteCloser // nil if the file is not compressed, and after a part that was
+}
+
+// replacement has the methods of an atomicfile.File that write nothing. Others, such as WriteString, would pass the buffer and
+// the compressor.
+type replacement interface {
+	Name() string
+	Replaces() bool
+	Commit() error
+	Discard()
 }
 
 // CreateOutput begins a file with the content that its name promises.
@@ -33,7 +44,7 @@ func CreateOutput(path string, content records.Output) (*Output, error) {
 
 // NewOutput is CreateOutput for an open file, which it discards after an error.
 func NewOutput(file *atomicfile.File, content records.Output) (o *Output, err error) {
-	o = &Output{File: file, content: content, buffered: bufio.NewWriter(file)}
+	o = &Output{replacement: file, File: file.File, content: content, buffered: bufio.NewWriter(file)}
 	if o.compressor, err = codecs.Compress(o.buffered, content.Compression); err != nil {
 		o.Discard()
 		return nil, err

@@ -7,6 +7,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/tasks"
+	"farm/tasks/export"
 )
 
 func (a *actions) gatherCommand() *cli.Command {
@@ -16,8 +18,11 @@ func (a *actions) gatherCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(
 			&cli.BoolFlag{Name: "lines", Usage: "print one element per line"},
 			&cli.BoolFlag{Name: "stale", Usage: "allow old values: any node answers from its own copy"},
-			pagesFlag()),
+			pagesFlag(), outFlag("element"), rawCSVFlag()),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			if writesFile(c) {
+				return a.runOut(ctx, conn, c, args[0], func(v *tasks.View) *export.Request { return export.Gather(v, args[1]) })
+			}
 			o := gatherOptions{selection: args[0], key: args[1], lines: c.Bool("lines"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
 			return a.runGather(ctx, conn, &o)
 		}),

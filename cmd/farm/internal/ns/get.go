@@ -9,21 +9,28 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/view"
 	"farm/tasks"
+	"farm/tasks/export"
 )
 
 func (a *actions) getCommand() *cli.Command {
 	return &cli.Command{
-		Name: "get", Usage: "print a variable of a namespace as JSON", UsageText: "farm get [flags] NS KEY",
-		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is that of Go's encoding/json, " +
+		Name: "get", Usage: "print variables of namespaces as JSON, or write them to a table", UsageText: "farm get [flags] NS KEY...",
+		Description: "KEY is the name of a variable; several variables give one object for each namespace. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is that of Go's encoding/json, " +
 			"but also has the fields in lower case and the rows of matrices. NaN, infinities and complex numbers are strings. " +
 			"A terminal shows only the beginning of a long value. " +
 			"A warning names data that has no JSON, or a type whose own JSON methods only its program can run.",
 		Flags: cmdline.ClientFlags(
 			&cli.BoolFlag{Name: "type", Usage: "print the Go type instead"},
 			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"},
-			pagesFlag()),
-		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			pagesFlag(), outFlag("namespace"), rawCSVFlag()),
+		Action: a.farm.Action(2, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			if writesFile(c) {
+				return a.runOut(ctx, conn, c, args[0], func(v *tasks.View) *export.Request { return export.Get(v, args[1:]...) })
+			}
 			o := getOptions{selection: args[0], key: args[1], showType: c.Bool("type"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
+			if len(args) > 2 {
+				return a.runGetSeveral(ctx, conn, &o, args[1:])
+			}
 			return a.runGet(ctx, conn, &o)
 		}),
 	}

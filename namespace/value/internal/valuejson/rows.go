@@ -156,8 +156,9 @@ func (w *Writer) columnName(t int, field string) string {
 func (w *Writer) rowValue(t int) bool {
 	e, d, begin := w.export, &w.Descs[t], w.Offset
 	isSurvey := e.rows.each == nil
-	if isSurvey && len(e.steps) == 0 {
-		w.declare(e.rows.root, t, nil)
+	isUndeclared := len(e.steps) == 0 || e.steps[len(e.steps)-1].kind == codec.Map // each key of a row is a column of its own
+	if isSurvey && isUndeclared {
+		w.declare(w.column(), t, nil)
 	}
 	switch {
 	case isRealKind(d.Kind) && isSurvey:

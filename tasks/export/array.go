@@ -1,0 +1,69 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+
+	"farm/internal/tables/npy"
+	"farm/internal/tables/tablefile"
+	"farm/namespace/value"
+	"farm/tasks"
+)
+
+// writeArray writes a .npy file. Its header comes last, so a pipe or a compressor gets a copy of the finished file.
+func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace bool) error {
+	if inPlace {
+		return r.buildArray(ctx, out.File)
+	}
+	file, err := temporaryFile()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err := r.buildArray(ctx, file); err != nil {
+		return err
+	}
+	_, err = io.Copy(out, file)
+	return err
+}
+
+// buildArray writes the array into an empty file, and leaves the offset of the file at its beginning.
+func (r *Request) buildArray(ctx context.Context, file *os.File) error {
+	var w *npy.Writer
+	begin := func() error {
+		w = npy.NewWriter(file)
+		return nil
+	}
+	err := r.scan(ctx, false, begin, func(row *tasks.Row) error {
+		v, err := value.Numbers(row.Values[0].Unit, row.Values[0].Root)
+		if _, ok := errors.AsType[*value.MismatchError](err); ok {
+			err = fmt.Errorf("%w; a table, such as a .parquet file, can hold it", err)
+		}
+		if err == nil {
+			err = r.addToArray(w, v)
+		}
+		return inVariable(err, r.variables[0], row.Namespace)
+	})
+	if err != nil {
+		return err
+	}
+	size, err := w.Finish()
+	if err != nil {
+		return fmt.Errorf("%s: %w", r.variables[0], err)
+	}
+	return file.Truncate(size) // an earlier try can have written more
+}
+
+func (r *Request) addToArray(w *npy.Writer, v reflect.Value) error {
+	switch {
+	case r.elements:
+		return w.AppendElements(v)
+	case r.Single && len(r.view.Names()) == 1:
+		return w.Set(v)
+	}
+	return w.Append(v)
+}

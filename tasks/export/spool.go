@@ -1,0 +1,85 @@
+package export
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"slices"
+
+	"farm/tasks"
+)
+
+// spool keeps the stored values of a scan in a temporary file. The types of the columns are known only after the last
+// namespace, and the farm can release its moment before the slow work on the rows begins.
+//
+// The file has the name of each namespace, and then the root and the unit of each variable. Roots and lengths are varints.
+type spool struct {
+	file       *os.File
+	out        *bufio.Writer // keeps an error for the next call
+	namespaces int
+}
+
+func newSpool() (*spool, error) {
+	file, err := temporaryFile()
+	return &spool{file: file, out: bufio.NewWriter(file)}, err
+}
+
+// reset forgets all namespaces.
+func (s *spool) reset() error {
+	s.out.Reset(s.file)
+	s.namespaces = 0
+	_, err := s.file.Seek(0, io.SeekStart)
+	return err
+}
+
+// add appends a namespace. A missing variable has an empty unit.
+func (s *spool) add(row *tasks.Row) error {
+	s.namespaces++
+	s.addNumber(len(row.Namespace))
+	_, err := s.out.WriteString(row.Namespace)
+	for _, x := range row.Values {
+		s.addNumber(x.Root)
+		s.addNumber(len(x.Unit))
+		_, err = s.out.Write(x.Unit)
+	}
+	return err
+}
+
+func (s *spool) addNumber(n int) {
+	_, _ = s.out.Write(binary.AppendUvarint(s.out.AvailableBuffer(), uint64(n)))
+}
+
+// each calls f with each namespace, whose values have only Unit and Root. They are valid until f returns.
+func (s *spool) each(variables int, f func(*tasks.Row) error) error {
+	if err := s.out.Flush(); err != nil {
+		return err
+	}
+	_, err := s.file.Seek(0, io.SeekStart)
+	in := bufio.NewReader(s.file)
+	number := func() int {
+		n, readErr := binary.ReadUvarint(in)
+		err = errors.Join(err, readErr)
+		return int(n)
+	}
+	bytes := func(buffer []byte) []byte {
+		n := number()
+		buffer = slices.Grow(buffer[:0], n)[:n]
+		_, readErr := io.ReadFull(in, buffer)
+		err = errors.Join(err, readErr)
+		return buffer
+	}
+	row := &tasks.Row{Values: make([]tasks.StoredValue, variables)}
+	for n := 0; n < s.namespaces && err == nil; n++ {
+		row.Namespace = string(bytes(nil))
+		for i := range row.Values {
+			x := &row.Values[i]
+			x.Root, x.Unit = number(), bytes(x.Unit)
+		}
+		if err == nil {
+			err = f(row)
+		}
+	}
+	return err
+}
