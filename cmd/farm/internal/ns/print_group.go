@@ -84,6 +84,7 @@ type valuePrinter struct {
 // valueLine is the output for one namespace.
 type valueLine struct {
 	namespace string
+	key       string
 	variable  *tasks.Variable
 	text      string
 	err       error
@@ -96,7 +97,7 @@ func (p *valuePrinter) prepare(ctx context.Context, row *tasks.Row) (emit func()
 }
 
 func (p *valuePrinter) line(ctx context.Context, row *tasks.Row, v *tasks.Variable, err error) valueLine {
-	o, line := p.options, valueLine{namespace: row.Namespace, variable: v}
+	o, line := p.options, valueLine{namespace: row.Namespace, key: p.options.key, variable: v}
 	isRead := v != nil && row.Values[0].Err == nil
 	switch {
 	case isRead && o.showType:
@@ -149,11 +150,11 @@ func (p *valuePrinter) print(line valueLine) error {
 	}
 	if v.Warning != "" && !o.showType && !p.hasWarned {
 		p.hasWarned = true
-		streams.Message("warning: %s in %s: %s", o.key, line.namespace, v.Warning)
+		streams.Message("warning: %s in %s: %s", line.key, line.namespace, v.Warning)
 	}
 	switch {
 	case o.json:
-		return streams.PrintJSON(view.VariableJSON{Namespace: line.namespace, Key: o.key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index, Warning: v.Warning})
+		return streams.PrintJSON(view.VariableJSON{Namespace: line.namespace, Key: line.key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index, Warning: v.Warning})
 	case tasks.IsSelection(o.selection):
 		streams.PrintValue(line.namespace+": ", line.text)
 	default:
