@@ -19,7 +19,8 @@ const (
 	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequest, so that they never wait
 	// behind a large one.
 	MaxSmallRequestMemory = 128 << 20
-	// MaxTransfers is the number of archives that a node receives at the same time, and the number that it sends.
+	// MaxTransfers is the number of archives that a node receives at the same time, and the number of archives,
+	// tables and arrays that it sends.
 	MaxTransfers = 8
 	// MaxReaders is the number of variables and pages of results that a node holds for answers at the same time.
 	MaxReaders = 8
@@ -49,7 +50,7 @@ func newBudgets() *budgets {
 		memory:      newNamedBudget(min(MaxRequestMemory, part), "memory for large requests"),
 		smallMemory: newNamedBudget(min(MaxSmallRequestMemory, budget.PartOfMemory(smallMemoryParts)), "memory for small requests"),
 		uploads:     newNamedBudget(MaxTransfers, "room to receive archives"),
-		downloads:   newNamedBudget(MaxTransfers, "room to send archives"),
+		downloads:   newNamedBudget(MaxTransfers, "room to send files"),
 		readers:     newNamedBudget(MaxReaders, "room to read variables and results"),
 		lookups:     newNamedBudget(MaxLookups, "room to read tasks and lists"),
 		results:     newNamedBudget(min(MaxResultMemory, part), "memory for the results of tasks"),

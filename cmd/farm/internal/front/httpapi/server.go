@@ -88,6 +88,7 @@ var routes = []route{
 	{method: http.MethodGet, path: callPath, parameters: []string{"input", "wait"}, serve: readObject, wait: taskopts.ReadTimeout, body: noBody},
 	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, wholeBody},
 	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0, noBody},
+	{method: http.MethodGet, path: "export/{command}/{selection}/{file}", parameters: []string{"pages"}, serve: sendExport, body: noBody},
 }
 
 // New returns a server. Its connections to the farm end with ctx.

@@ -22,6 +22,7 @@ var phrases = sync.OnceValue(func() *strings.Replacer {
 		"with --use read:NAME or Grants", `with "uses": ["read:NAME"]`,
 		"start it with --out-dir or KeepFiles", "start it with keep_files",
 		", or let a command read it where it is, with --here", "",
+		"with --pages (ScanOptions.Pages)", "with pages=true",
 		"failed than --max-failures ", "failed than max_failures ",
 	)
 })

@@ -33,13 +33,13 @@ type magic struct {
 func magics() []magic {
 	return []magic{
 		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"; without a declared type, infer and print one", least: 2, most: -1, flags: loadFlags, run: (*run).load},
-		{name: "%save", usage: "[--raw-csv] [--row-per-key] [--lossy] NAME FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet or .json; with --lossy also if the file would lack some of its data", least: 2, most: 2, flags: saveFlags, run: (*run).save},
+		{name: "%save", usage: "[flags] NAME... FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet, .npy or .json; with --lossy also if the file would lack some of its data. With --from TARGETS, write variables of these namespaces like \"farm get --out\". Further flags are --raw-csv, --row-per-key and --pages", least: 2, most: -1, flags: saveFlags, run: (*run).save},
 		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists, maps or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", least: 2, most: -1, flags: plotFlags, run: (*run).plot},
 		{name: "%map", usage: "RESULT = FUNC LIST", does: "call a function for each element of a list, on all workers", least: 4, most: 4, run: (*run).mapList},
 		{name: "%partial", usage: "VALUES, POSITIONS = RESULT", does: "read the results that a failed or unfinished %map has for RESULT, and their positions in its list", least: 4, most: 4, run: (*run).partial},
 		{name: "%%px", usage: "[flags] [TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + "). The flags --messages=false, --rounds, --store-every, --retries, --cpus, --memory, --id and --resume are as for \"farm exec\". With --detach, the cell ends as soon as its loop has begun", most: 1, flags: pxFlags, run: (*run).parallel},
 		{name: "%scatter", usage: "[--id ID] LIST [TARGETS]", does: "give each of these namespaces a part of a list; with an ID only once", least: 1, most: 2, flags: onceFlags, run: (*run).scatter},
-		{name: "%gather", usage: "LIST [TARGETS]", does: "join their lists into a variable of the notebook", least: 1, most: 2, run: (*run).gather},
+		{name: "%gather", usage: "[flags] LIST [TARGETS]", does: "join their lists or single values into a variable of the notebook. With --out FILE, write them to a file like \"farm gather --out\", which also takes --raw-csv and --pages", least: 1, most: 2, flags: gatherFlags, run: (*run).gather},
 		{name: "%push", usage: "[--id ID] NAME [TARGETS]", does: "give each of these namespaces a copy of a variable; with an ID only once", least: 1, most: 2, flags: onceFlags, run: (*run).push},
 		{name: "%pull", usage: "LIST = NAME [TARGETS]", does: "collect a variable from each of them into a list of the notebook", least: 3, most: 4, run: (*run).pull},
 		{name: "%who", does: "list the declarations and variables", run: (*run).who},

@@ -8,13 +8,15 @@ import (
 
 // magicOptions are the options that a line such as "%plot --bins 5 hist x" sets.
 type magicOptions struct {
-	data              datafile.Settings // of %load
-	rawCSV, rowPerKey bool              // of %save
-	lossy             bool              // of %save
-	title             string            // of %plot
-	bins              int               // of %plot
-	onceID            string            // of %scatter and %push
-	px                pxOptions
+	data             datafile.Settings // of %load
+	rowPerKey, lossy bool              // of %save
+	rawCSV, pages    bool              // of %save and %gather
+	from             string            // of %save
+	out              string            // of %gather
+	title            string            // of %plot
+	bins             int               // of %plot
+	onceID           string            // of %scatter and %push
+	px               pxOptions
 }
 
 func loadFlags(f *flag.FlagSet, o *magicOptions) {
@@ -47,6 +49,14 @@ func saveFlags(f *flag.FlagSet, o *magicOptions) {
 	f.BoolVar(&o.rawCSV, "raw-csv", false, "")
 	f.BoolVar(&o.rowPerKey, "row-per-key", false, "")
 	f.BoolVar(&o.lossy, "lossy", false, "")
+	f.BoolVar(&o.pages, "pages", false, "")
+	f.StringVar(&o.from, "from", "", "")
+}
+
+func gatherFlags(f *flag.FlagSet, o *magicOptions) {
+	f.BoolVar(&o.rawCSV, "raw-csv", false, "")
+	f.BoolVar(&o.pages, "pages", false, "")
+	f.StringVar(&o.out, "out", "", "")
 }
 
 func plotFlags(f *flag.FlagSet, o *magicOptions) {

@@ -152,6 +152,9 @@ func (r *run) gatherTargets(s step) ([]string, error) {
 
 // gather runs %gather.
 func (r *run) gather(s step) error {
+	if s.options.out != "" {
+		return r.gatherToFile(s)
+	}
 	name := s.args[0]
 	targets, err := r.gatherTargets(s)
 	if err != nil {
@@ -159,8 +162,8 @@ func (r *run) gather(s step) error {
 	}
 	return r.collect(targets, name, name, func(from *scope) (string, []byte, error) {
 		element, err := from.element(name)
-		if err != nil {
-			return "", nil, err
+		if err != nil { // a single value, or an error that wrap finds too
+			return r.wrap(from, name)
 		}
 		if err := r.fetch(from, name); err != nil {
 			return "", nil, err

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"farm/cmd/farm/internal/front/datafile"
 	"farm/cmd/farm/internal/front/usage"
 	"farm/internal/tables/records"
+	"farm/internal/tables/tablefile"
 	"farm/namespace"
 	"farm/namespace/value"
 )
@@ -21,16 +21,18 @@ const rowPerKeyAdvice = "%save --row-per-key writes a row for each key, as the n
 
 // save runs %save.
 func (r *run) save(s step) error {
-	name, path := s.args[0], s.args[1]
+	name, path := s.args[0], s.args[len(s.args)-1]
 	if err := checkName(name); err != nil {
 		return err
 	}
-	content, err := records.OutputOf(path)
-	if err != nil {
+	content, err := records.VariableOutputOf(path)
+	switch {
+	case err != nil:
 		return usage.Errorf("%s: %v", path, err)
-	}
-	if content.Markup != "" {
-		return usage.Errorf("%s: farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", path, content.Markup)
+	case s.options.from != "", content.Format == records.NPY:
+		return r.saveLikeGet(s, path)
+	case len(s.args) > 2:
+		return s.usageError("several variables need --from")
 	}
 	declared, err := r.scope(r.name)
 	if err != nil {
@@ -142,7 +144,7 @@ func savedRows(whole json.RawMessage, s *records.Schema) (rows []json.RawMessage
 
 // writeRows replaces a file with records. The notes are about the values that a table changed.
 func writeRows(path string, content records.Output, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
-	file, err := datafile.CreateOutput(path, content)
+	file, err := tablefile.CreateOutput(path, content)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +163,7 @@ func writeRows(path string, content records.Output, rows []json.RawMessage, s *r
 	return notes, file.Commit()
 }
 
-func writeAsTable(file *datafile.Output, f records.Format, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
+func writeAsTable(file *tablefile.Output, f records.Format, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
 	table, err := records.NewTable()
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"farm/internal/dev/tier"
@@ -165,4 +166,26 @@ func double(n int) int { return 2 * n }`)
 	}
 	c.run("ring := &Link{}\nring.Next = ring")
 	c.fails("%save ring ring.csv", "$.Next leads back to $")
+}
+
+func TestSaveAndGatherOtherNamespaces(t *testing.T) {
+	tier.Nightly(t)
+	c := open(t)
+	c.run("xs := []int16{1, 2, 3}\n%scatter xs 2")
+	c.run("%%px\nn := len(xs)")
+	c.run("%gather n")
+	c.shows("n", "[2,1]")
+	for magic, want := range map[string]string{
+		"%save --from 2 n xs out.csv": ".px1,1,[3]\n",
+		"%gather --out out.csv xs":    "value\n1\n2\n3\n",
+		"%gather --out out.npy n 2":   "\n\x02\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00",
+		"%save xs out.npy":            "\n\x01\x00\x02\x00\x03\x00",
+	} {
+		c.run(magic)
+		file := magic[strings.Index(magic, "out."):][:len("out.csv")]
+		if got := must(os.ReadFile(filepath.Join(c.dir, file)))(t); !strings.HasSuffix(string(got), want) {
+			t.Errorf("%s writes %q, want the end %q", magic, got, want)
+		}
+	}
+	c.fails("%save n xs out.csv", "--from")
 }

@@ -55,12 +55,9 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 		}
 		choice = cmp.Or(memo.Targets, defaultTargets)
 	}
-	selection := choice
-	if count, err := strconv.Atoi(choice); err == nil {
-		if count < 1 || count > maxTargets {
-			return nil, "", usage.Errorf("the number of namespaces must be 1 to %d", maxTargets)
-		}
-		selection = fmt.Sprintf("%s%s{0..%d}", n.name, engineMark, count-1)
+	selection, err := n.selectionOf(choice)
+	if err != nil {
+		return nil, "", err
 	}
 	selected, err := conn.Select(ctx, selection)
 	if err != nil {
@@ -71,6 +68,18 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 		return nil, "", fmt.Errorf("%w: %s selects %d namespaces, the limit in a notebook is %d", tasks.ErrLimit, selection, len(targets), maxTargets)
 	}
 	return targets, choice, nil
+}
+
+// selectionOf returns the selection for a choice, which can also be a number of namespaces.
+func (n *notebook) selectionOf(choice string) (string, error) {
+	count, err := strconv.Atoi(choice)
+	switch isNumber := err == nil; {
+	case !isNumber:
+		return choice, nil
+	case count < 1 || count > maxTargets:
+		return "", usage.Errorf("the number of namespaces must be 1 to %d", maxTargets)
+	}
+	return fmt.Sprintf("%s%s{0..%d}", n.name, engineMark, count-1), nil
 }
 
 // recordChange records that %%px, %scatter or %push is about to change the targets of a choice. Only %%px has

@@ -1,0 +1,121 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+
+	"farm/internal/base/sys/budget"
+	"farm/internal/work/names"
+	"farm/tasks"
+	"farm/tasks/export"
+)
+
+// MaxExportBytes limits the stored values in a table or array, and also its rows. They wait in temporary files of the node.
+const MaxExportBytes = 2 << 30
+
+// exportTypes has the media types of the files of sendExport, by their last extension.
+var exportTypes = map[string]string{
+	".parquet": "application/vnd.apache.parquet",
+	".xlsx":    "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
+	".csv":     "text/csv; charset=utf-8",
+	".tsv":     "text/tab-separated-values; charset=utf-8",
+	".json":    "application/json",
+	".jsonl":   "application/jsonl",
+	".npy":     "application/x-npy",
+	".gz":      "application/gzip",
+	".zst":     "application/zstd",
+}
+
+// sendExport answers with the file that "farm get --out" or "farm gather --out" writes. The URL ends like the name of a
+// file, because pandas and DuckDB choose the format and the compression by it.
+//
+// Each request reads a moment of its own, so parts of two answers would not fit together. The route therefore ignores
+// ranges, and HEAD states no length, after which DuckDB fetches the whole file once. The answer begins only when the
+// file is complete: a failure has its status, and a broken transfer falls short of its length.
+func sendExport(c *call) error {
+	ctx, cancel := context.WithTimeout(c.r.Context(), MaxWait)
+	defer cancel()
+	file := c.r.PathValue("file")
+	request, err := c.exportRequest(ctx, file)
+	if err != nil {
+		return err
+	}
+	c.w.Header().Set("Content-Type", cmp.Or(exportTypes[strings.ToLower(path.Ext(file))], "application/octet-stream"))
+	c.w.Header().Set("Accept-Ranges", "none")
+	if c.r.Method == http.MethodHead {
+		allowTransfer(c.w)
+		return request.Check(file)
+	}
+	release, err := c.budgets.downloads.take(ctx, c.token, 1)
+	if err != nil {
+		return err
+	}
+	defer release()
+	content, notes, err := request.Open(budget.ForResults(ctx, c.reserveLargestValue()), file)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	c.dropResult()
+	info, err := content.Stat()
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		c.w.Header().Add("Farm-Note", note)
+	}
+	c.w.Header().Set("Content-Length", strconv.FormatInt(info.Size(), 10))
+	allowTransfer(c.w)
+	_, _ = io.Copy(pacedAnswer{c.w}, content) // the client notices a short answer by its length
+	return nil
+}
+
+// exportRequest returns what the path and the query ask for. The name of the file lists the variables.
+func (c *call) exportRequest(ctx context.Context, file string) (*export.Request, error) {
+	command, selection := c.r.PathValue("command"), c.r.PathValue("selection")
+	list, extension, _ := strings.Cut(file, ".")
+	variables := strings.Split(list, ",")
+	pages, err := strconv.ParseBool(cmp.Or(c.query.Get("pages"), "false"))
+	switch {
+	case command != "get" && command != "gather":
+		return nil, refuse(http.StatusNotFound, "export must be followed by get or gather, not %s", names.Quote(command))
+	case extension == "":
+		return nil, badRequest("the path must end with the variables and a format, such as Money,Owner.parquet")
+	case command == "gather" && len(variables) > 1:
+		return nil, badRequest("gather takes one variable, and get several")
+	case err != nil:
+		return nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
+	}
+	group, err := c.farm.Select(ctx, selection)
+	if err != nil {
+		return nil, err
+	}
+	request := export.Get(group, variables...)
+	if command == "gather" {
+		request = export.Gather(group, variables[0])
+	}
+	// Programs read the answer, and would take an apostrophe for a part of its text.
+	request.Options = export.Options{Pages: pages, RawCSV: true, Single: !tasks.IsSelection(selection), MaxBytes: MaxExportBytes}
+	return request, nil
+}
+
+// reserveLargestValue returns a reserveValue that keeps the memory for the largest value so far. It is safe for concurrent use.
+func (c *call) reserveLargestValue() func(size int64) error {
+	var mutex sync.Mutex
+	var largest int64
+	return func(size int64) error {
+		mutex.Lock()
+		defer mutex.Unlock()
+		if size <= largest {
+			return nil
+		}
+		largest = size
+		return c.reserveValue(size)
+	}
+}
