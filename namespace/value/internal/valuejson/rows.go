@@ -108,7 +108,7 @@ func (r *rowWriter) writeWhole(j []byte) {
 		return
 	}
 	list := Parse(j)
-	for _, element := range list.children(0) {
+	for _, element := range list.each(list.Root) {
 		if r.err == nil {
 			r.err = r.each(list.raw(element))
 		}
