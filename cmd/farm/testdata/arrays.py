@@ -51,9 +51,9 @@ def any_bits(dtype, shape):
 for i, name in enumerate("bool int8 int16 int32 int64 uint8 uint16 uint32 uint64 float32 float64 complex64 complex128".split()):
     for j, (order, layout) in enumerate(["<C", ">C", "<F", ">F"]):
         a = np.asarray(any_bits(np.dtype(name).newbyteorder(order), (10, 31, 7)), order=layout)
-        farm("scatter", "t{0..3}", name, write("in.npy", content(a, (1 + (i + j) % 3, 0))))
-        check(a, "gather", "t{0..3}", name)
-    assert farm("get", "--type", "t0", name).replace("byte", "uint8").replace("rune", "int32") == "[][][]" + name
+        farm("scatter", "t{0..3}", "of_" + name, write("in.npy", content(a, (1 + (i + j) % 3, 0))))
+        check(a, "gather", "t{0..3}", "of_" + name)
+    assert farm("get", "--type", "t0", "of_" + name).replace("byte", "uint8").replace("rune", "int32") == "[][][]" + name
 
 halves = np.arange(1 << 16, dtype=np.uint16).view(np.float16)
 halves = halves[~np.isnan(halves)]
