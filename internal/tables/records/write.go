@@ -2,6 +2,7 @@ package records
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -242,6 +243,9 @@ func CellOf(value json.RawMessage) Cell {
 	}
 	switch value[0] {
 	case '"':
+		if bytes.IndexByte(value, '\\') < 0 && utf8.Valid(value) {
+			return Cell{Text: string(value[1 : len(value)-1])}
+		}
 		var text string
 		_ = json.Unmarshal(value, &text) // the value is valid
 		return Cell{Text: text}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/sys/budget"
 	"farm/internal/work/names"
 	"farm/tasks"
@@ -41,8 +42,13 @@ var exportTypes = map[string]string{
 func sendExport(c *call) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), MaxWait)
 	defer cancel()
+	release, err := c.budgets.downloads.take(ctx, c.token, 1)
+	if err != nil {
+		return err
+	}
+	defer release()
 	file := c.r.PathValue("file")
-	request, err := c.exportRequest(ctx, file)
+	group, request, err := c.exportRequest(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -52,11 +58,10 @@ func sendExport(c *call) error {
 		allowTransfer(c.w)
 		return request.Check(file)
 	}
-	release, err := c.budgets.downloads.take(ctx, c.token, 1)
+	warning, err := view.MessageWarning(ctx, group, "farm exec")
 	if err != nil {
 		return err
 	}
-	defer release()
 	content, notes, err := request.Open(budget.ForResults(ctx, c.reserveLargestValue()), file)
 	if err != nil {
 		return err
@@ -67,6 +72,9 @@ func sendExport(c *call) error {
 	if err != nil {
 		return err
 	}
+	if warning != "" {
+		notes = append(notes, warning)
+	}
 	for _, note := range notes {
 		c.w.Header().Add("Farm-Note", note)
 	}
@@ -76,25 +84,25 @@ func sendExport(c *call) error {
 	return nil
 }
 
-// exportRequest returns what the path and the query ask for. The name of the file lists the variables.
-func (c *call) exportRequest(ctx context.Context, file string) (*export.Request, error) {
+// exportRequest returns the group and the content that the path and the query ask for. The name of the file lists the variables.
+func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *export.Request, error) {
 	command, selection := c.r.PathValue("command"), c.r.PathValue("selection")
 	list, extension, _ := strings.Cut(file, ".")
 	variables := strings.Split(list, ",")
 	pages, err := strconv.ParseBool(cmp.Or(c.query.Get("pages"), "false"))
 	switch {
 	case command != "get" && command != "gather":
-		return nil, refuse(http.StatusNotFound, "export must be followed by get or gather, not %s", names.Quote(command))
+		return nil, nil, refuse(http.StatusNotFound, "export must be followed by get or gather, not %s", names.Quote(command))
 	case extension == "":
-		return nil, badRequest("the path must end with the variables and a format, such as Money,Owner.parquet")
+		return nil, nil, badRequest("the path must end with the variables and a format, such as Money,Owner.parquet")
 	case command == "gather" && len(variables) > 1:
-		return nil, badRequest("gather takes one variable, and get several")
+		return nil, nil, badRequest("gather takes one variable, and get several")
 	case err != nil:
-		return nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
+		return nil, nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
 	}
 	group, err := c.farm.Select(ctx, selection)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	request := export.Get(group, variables...)
 	if command == "gather" {
@@ -102,7 +110,7 @@ func (c *call) exportRequest(ctx context.Context, file string) (*export.Request,
 	}
 	// Programs read the answer, and would take an apostrophe for a part of its text.
 	request.Options = export.Options{Pages: pages, RawCSV: true, Single: !tasks.IsSelection(selection), MaxBytes: MaxExportBytes}
-	return request, nil
+	return group, request, nil
 }
 
 // reserveLargestValue returns a reserveValue that keeps the memory for the largest value so far. It is safe for concurrent use.
