@@ -254,6 +254,23 @@ paths:
           description: The variable with its value.
           content: {application/json: {schema: {$ref: "#/components/schemas/Variable"}}}
         default: {$ref: "#/components/responses/Error"}
+  /export/{command}/{selection}/{file}:
+    get:
+      operationId: sendExport
+      summary: Read variables of many namespaces as a table or an array
+      description: The answer begins when the file is complete. The route ignores ranges, and HEAD states no length.
+      parameters:
+        - {name: command, in: path, required: true, description: "get has one row for each namespace, and gather one for each element.", schema: {type: string, enum: [get, gather]}}
+        - {name: selection, in: path, required: true, description: "A namespace or a group, such as acct-%2A.", schema: {type: string}}
+        - {name: file, in: path, required: true, description: "The variables and the extension of a format, such as Money,Owner.parquet.", schema: {type: string}}
+        - {name: pages, in: query, description: Accept values from several moments if the farm cannot keep one., schema: {type: boolean, default: false}}
+      responses:
+        "200":
+          description: The file that "farm get --out" or "farm gather --out" would write with --raw-csv.
+          headers:
+            Farm-Note: {description: Text for people about values that the format stores in another form. It can occur several times., schema: {type: string}}
+          content: {"*/*": {}}
+        default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: A token from "farm token create".}
