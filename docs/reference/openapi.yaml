@@ -179,6 +179,27 @@ paths:
           description: One page of the job's inputs with their results.
           content: {application/json: {schema: {$ref: "#/components/schemas/ResultPage"}}}
         default: {$ref: "#/components/responses/Error"}
+  /loops:
+    get:
+      operationId: listLoops
+      summary: List loops
+      responses:
+        "200":
+          description: The loops that the token may see.
+          content: {application/json: {schema: {$ref: "#/components/schemas/LoopList"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /loops/{id}:
+    get:
+      operationId: showLoop
+      summary: Show a loop, or wait for it
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200":
+          description: The loop, with the series of its values.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ShownLoop"}}}
+        default: {$ref: "#/components/responses/Error"}
   /namespaces/{namespace}/exec:
     post:
       operationId: execute
@@ -459,6 +480,50 @@ components:
         failures: {type: integer, format: int64, description: "number of attempts that have failed there, or could not start"}
         mean_seconds: {type: number, description: "mean time for an input with a result"}
         rests: {type: boolean, description: "whether it gets only an input now and then, because they keep failing there"}
+    Loop:
+      type: object
+      required: [id, state, namespaces, work, rounds, done, agreed, stopping, started, changed]
+      properties:
+        id: {type: string, description: "ID of the loop"}
+        state: {type: string, description: "running, succeeded, failed, or cancelled for a stopped loop, which can continue"}
+        namespaces: {type: string, description: "its group, as a selection"}
+        work: {type: string, description: "beginning of its code, or its method"}
+        rounds: {type: integer, format: int64, description: "greatest number of rounds"}
+        done: {type: integer, format: int64, description: "number of complete rounds"}
+        agreed: {type: boolean, description: "whether all namespaces have voted to stop"}
+        stopping: {type: boolean, description: "whether the loop stops after the present round"}
+        problem: {type: string, description: "reason why the loop has failed or waits"}
+        started: {type: string, description: "time of its start"}
+        changed: {type: string, description: "time of its last progress"}
+        failed_round: {type: integer, format: int64, description: "round in which a failed loop has failed"}
+        store_every: {type: number, description: "seconds between two stores; done counts only stored rounds. A loop that stores each task lacks this field and the following ones"}
+        running_round: {type: integer, format: int64, description: "newest round that has begun; it falls after a loss"}
+        storing: {type: boolean, description: "whether a store is under way"}
+        stored: {type: string, description: "time of the last store"}
+        losses: {type: integer, format: int64, description: "how often the rounds since the last store had to be repeated"}
+        last_loss: {type: string, description: "cause of the newest loss"}
+        stores_because: {type: string, description: "reason why recent rounds were stored before their time"}
+        value: {nullable: true, description: "newest value of the first namespace's cell. The status lacks the fields from here on, except for the last three in finished_loops"}
+        value_shown: {type: string, description: "text in place of a value that is long, or that JSON cannot represent"}
+        value_round: {type: integer, format: int64, description: "round of that value"}
+        series: {type: array, items: {allOf: [{$ref: "#/components/schemas/LoopPoint"}]}, description: "that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"}
+        warnings: {type: array, items: {type: string}, description: "first occurrence of each warning of its tasks"}
+        steering: {type: array, items: {type: string}, description: "last 8 changes by other work while the loop ran, each with its round"}
+        file_bytes: {type: integer, format: int64, description: "size of the created files that the farm keeps"}
+        files_lost_round: {type: integer, format: int64, description: "files of the rounds up to this one can be missing"}
+        output_bytes: {type: integer, format: int64, description: "space that the farm uses for its output"}
+    LoopList:
+      type: object
+      required: [loops, finished_loops]
+      properties:
+        loops: {type: array, items: {allOf: [{$ref: "#/components/schemas/Loop"}]}, description: "loops that run, have failed or are stopped, the oldest first"}
+        finished_loops: {type: array, items: {allOf: [{$ref: "#/components/schemas/Loop"}]}, description: "other loops whose output, values or files the farm still keeps: at most 100, the largest first"}
+    LoopPoint:
+      type: object
+      required: [round, value]
+      properties:
+        round: {type: integer, format: int64, description: "number of the round"}
+        value: {type: number, description: "value of the first namespace's cell"}
     Options:
       type: object
       properties:
@@ -518,6 +583,39 @@ components:
         next: {type: string, description: "cursor of the next page; none after the last input that the job has received"}
         incomplete: {type: string, description: "if the job has not received the end of its input: a sentence that says so"}
         other_failures: {type: array, items: {allOf: [{$ref: "#/components/schemas/Failure"}]}, description: "on the last page: up to 1,000 failed tasks that have joined the job or belong to its fold"}
+    ShownLoop:
+      type: object
+      required: [id, state, namespaces, work, rounds, done, agreed, stopping, started, changed]
+      properties:
+        id: {type: string, description: "ID of the loop"}
+        state: {type: string, description: "running, succeeded, failed, or cancelled for a stopped loop, which can continue"}
+        namespaces: {type: string, description: "its group, as a selection"}
+        work: {type: string, description: "beginning of its code, or its method"}
+        rounds: {type: integer, format: int64, description: "greatest number of rounds"}
+        done: {type: integer, format: int64, description: "number of complete rounds"}
+        agreed: {type: boolean, description: "whether all namespaces have voted to stop"}
+        stopping: {type: boolean, description: "whether the loop stops after the present round"}
+        problem: {type: string, description: "reason why the loop has failed or waits"}
+        started: {type: string, description: "time of its start"}
+        changed: {type: string, description: "time of its last progress"}
+        failed_round: {type: integer, format: int64, description: "round in which a failed loop has failed"}
+        store_every: {type: number, description: "seconds between two stores; done counts only stored rounds. A loop that stores each task lacks this field and the following ones"}
+        running_round: {type: integer, format: int64, description: "newest round that has begun; it falls after a loss"}
+        storing: {type: boolean, description: "whether a store is under way"}
+        stored: {type: string, description: "time of the last store"}
+        losses: {type: integer, format: int64, description: "how often the rounds since the last store had to be repeated"}
+        last_loss: {type: string, description: "cause of the newest loss"}
+        stores_because: {type: string, description: "reason why recent rounds were stored before their time"}
+        value: {nullable: true, description: "newest value of the first namespace's cell. The status lacks the fields from here on, except for the last three in finished_loops"}
+        value_shown: {type: string, description: "text in place of a value that is long, or that JSON cannot represent"}
+        value_round: {type: integer, format: int64, description: "round of that value"}
+        series: {type: array, items: {allOf: [{$ref: "#/components/schemas/LoopPoint"}]}, description: "that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"}
+        warnings: {type: array, items: {type: string}, description: "first occurrence of each warning of its tasks"}
+        steering: {type: array, items: {type: string}, description: "last 8 changes by other work while the loop ran, each with its round"}
+        file_bytes: {type: integer, format: int64, description: "size of the created files that the farm keeps"}
+        files_lost_round: {type: integer, format: int64, description: "files of the rounds up to this one can be missing"}
+        output_bytes: {type: integer, format: int64, description: "space that the farm uses for its output"}
+        errors: {type: array, items: {type: string}, description: "errors of the tasks with which the loop has failed"}
     Slow:
       type: object
       required: [namespace, variable, bytes, cause, text]

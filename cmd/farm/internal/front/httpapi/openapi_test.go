@@ -57,7 +57,7 @@ func TestRoutesAreThoseOfOpenAPI(t *testing.T) {
 
 func TestSchemas(t *testing.T) {
 	s := schemas{}
-	for _, v := range []any{Submission{}, TaskPage{}, JobStart{}, StartedJob{}, JobRetry{}, JobList{}, ResultPage{}, view.VariableJSON{}, view.ReadJSON{}, ErrorAnswer{}} {
+	for _, v := range []any{Submission{}, TaskPage{}, JobStart{}, StartedJob{}, JobRetry{}, JobList{}, ResultPage{}, LoopList{}, ShownLoop{}, view.VariableJSON{}, view.ReadJSON{}, ErrorAnswer{}} {
 		s.of(reflect.TypeOf(v))
 	}
 	old := string(must(os.ReadFile(openAPIFile))(t))

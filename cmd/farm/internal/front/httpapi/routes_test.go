@@ -26,7 +26,7 @@ func TestRoutes(t *testing.T) {
 	}{
 		{"tasks", testTasks}, {"lists", testLists}, {"log", testLog}, {"jobs", testJobs}, {"namespaces", testNamespaces},
 		{"repetitions", testRepetitions}, {"repeated options", testRepeatedOptions}, {"retry after", testRetryAfter},
-		{"mistakes", testMistakes}, {"tokens", testTokens}, {"killed leader", testKilledLeader},
+		{"mistakes", testMistakes}, {"loops", testLoops}, {"tokens", testTokens}, {"killed leader", testKilledLeader},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, f.user(t, i%3)) })
 	}

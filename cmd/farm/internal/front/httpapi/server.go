@@ -83,6 +83,8 @@ var routes = []route{
 	{http.MethodGet, "jobs/{id}/files", []string{"wait"}, sendFiles, 0, noBody},
 	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0, noBody},
 	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0, noBody},
+	{http.MethodGet, "loops", nil, listLoops, 0, noBody},
+	{http.MethodGet, "loops/{id}", []string{"wait"}, showLoop, 0, noBody},
 	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
 	{method: http.MethodPost, path: callPath, parameters: []string{"wait"}, serve: callMethod, wait: time.Minute, body: wholeBody},
 	{method: http.MethodGet, path: callPath, parameters: []string{"input", "wait"}, serve: readObject, wait: taskopts.ReadTimeout, body: noBody},
