@@ -30,6 +30,7 @@ type passOptions struct {
 
 // preparedRow is a row on its way through a pass.
 type preparedRow struct {
+	row   *Row
 	ready chan struct{}
 	emit  func() error // read it after ready is closed
 	bytes int64        // its part of viewReadBytes
@@ -68,20 +69,26 @@ func (s *Scan) passFrom(ctx context.Context, from int, o passOptions, prepare fu
 		defer close(pages)
 		fetchErr = s.fetchPages(work, from, o.typesOnly, pages)
 	})
+	unprepared := make(chan *preparedRow)
+	for range min(viewParallel, len(s.names)-from) { // a goroutine for each row would grow its stack each time
+		stages.Go(func() {
+			for p := range unprepared {
+				p.emit, p.row = p.row.prepare(work, o, prepare), nil
+				close(p.ready)
+			}
+		})
+	}
 	stages.Go(func() {
 		defer close(queue)
+		defer close(unprepared)
 		for page := range pages {
 			for i := 0; i < len(page) && work.Err() == nil; i++ {
-				row := page[i]
-				page[i] = nil // its values must not outlast it
-				p := &preparedRow{ready: make(chan struct{}), bytes: min(row.size(), o.share)}
+				p := &preparedRow{row: page[i], ready: make(chan struct{}), bytes: min(page[i].size(), o.share)}
+				page[i] = nil // its values must not last as long as the page
 				if credit.Acquire(work, p.bytes) != nil {
 					break
 				}
-				stages.Go(func() {
-					defer close(p.ready)
-					p.emit = row.prepare(work, o, prepare)
-				})
+				unprepared <- p
 				select {
 				case queue <- p:
 				case <-work.Done():
