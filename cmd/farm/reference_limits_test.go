@@ -211,6 +211,8 @@ var limitTables = []struct {
 		{"replaced values in chunks that all versions keep", "scheduler.MaxPastBytes", "bytes"},
 		{"causes of a [slow step](slow.md) that one attempt records", "internal/wire/changes.MaxWholes", "number"},
 		{"names and patterns in a [group](groups.md)", "internal/work/group.MaxNames", "number"},
+		{"names in a group that is only [read](groups.md#reading-a-group)", "internal/work/group.MaxRead", "number"},
+		{"time for the read of a group", "internal/run/overlay.MaxHold", "time"},
 		{"patterns in a group that filters a list", "internal/work/group.MaxPatterns", "number"},
 		{"rounds of a [loop](steps.md#loops)", "scheduler.maxRounds", "number"},
 		{"`--store-every`", "tasks.maxStoreEvery", "time"},
