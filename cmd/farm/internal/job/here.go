@@ -13,11 +13,11 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/front/console"
-	"farm/internal/tables/tablefile"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/lookahead"
 	"farm/internal/command/argv"
 	"farm/internal/command/named"
+	"farm/internal/tables/tablefile"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )

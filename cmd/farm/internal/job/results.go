@@ -69,10 +69,10 @@ type resultFile struct {
 	lines *lineBuffer // before standard output; can be nil
 
 	file   *tablefile.Output // nil if the results go to standard output or nowhere
-	table  *records.Table   // nil if the results are lines
-	beside *records.Beside  // has the rows of the table until the end, if they contain the inputs
-	zeros  *records.Zeros   // nil if the results are lines
-	schema *records.Schema  // of the results in a table; can be nil
+	table  *records.Table    // nil if the results are lines
+	beside *records.Beside   // has the rows of the table until the end, if they contain the inputs
+	zeros  *records.Zeros    // nil if the results are lines
+	schema *records.Schema   // of the results in a table; can be nil
 
 	side sideOutcomes
 

@@ -7,10 +7,10 @@ import (
 	"io"
 	"strings"
 
-	"farm/internal/tables/tablefile"
 	"farm/internal/base/text"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
+	"farm/internal/tables/tablefile"
 	"farm/tasks"
 )
 
