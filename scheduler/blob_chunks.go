@@ -67,7 +67,7 @@ func uploadLimitsAt(level uint64) uploadLimits {
 	if level >= LargeFiles {
 		limit.chunks, limit.bytes, limit.uploaderBytes = maxLargeUploads, maxLargeUploadBytes, maxLargeUploaderBytes
 	}
-	if level >= longChunks {
+	if level >= LongChunks {
 		limit.chunkBytes = chunk.MaxLongBytes
 	}
 	return limit

@@ -478,8 +478,8 @@ const (
 	DefaultFiles = 12
 	// NamespaceReceipts is the level from which AdoptWork can let named work leave receipts. See ledger.go.
 	NamespaceReceipts = 12
-	// longChunks is the level from which a chunk can have chunk.MaxLongBytes. Senders know it as chunk.LongLevel.
-	longChunks = 12
+	// LongChunks is the level from which a chunk can have chunk.MaxLongBytes. Senders know it as chunk.LongLevel.
+	LongChunks = 12
 )
 
 // RaiseLevel raises the feature level.

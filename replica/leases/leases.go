@@ -602,6 +602,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Receivers = receiversOf(s.DeploymentOf(t.Namespace))
 	}
 	x.permitFeatures(t, a)
+	a.MayCutLong = a.MayRenumber && s.Level >= scheduler.LongChunks
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
 	}
