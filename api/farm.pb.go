@@ -16579,7 +16579,7 @@ func (x *PartsNeeded) GetNode() string {
 type PutParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // worker that sends the chunks; empty: a client
-	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 512 KiB
+	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 2 MiB, or to 512 KiB below feature level 12
 	Forwarded     bool                   `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	Staged        []string               `protobuf:"bytes,1680,rep,name=staged,proto3" json:"staged,omitempty"` // names of files with further chunks; see PartsNeeded.node
 	unknownFields protoimpl.UnknownFields
@@ -17265,6 +17265,7 @@ type Assign struct {
 	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 below feature level 12, where such an attempt
 	// discards its files.
 	DefaultFileRoom uint64 `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
+	MayCutLong      bool   `protobuf:"varint,1917,opt,name=may_cut_long,json=mayCutLong,proto3" json:"may_cut_long,omitempty"` // the farm accepts chunks of up to 2 MiB; from feature level 12 on
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -17696,6 +17697,13 @@ func (x *Assign) GetDefaultFileRoom() uint64 {
 		return x.DefaultFileRoom
 	}
 	return 0
+}
+
+func (x *Assign) GetMayCutLong() bool {
+	if x != nil {
+		return x.MayCutLong
+	}
+	return false
 }
 
 // StepPlace is the place of a task in a step.
@@ -22944,7 +22952,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x9d\x0e\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xc0\x0e\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -23014,7 +23022,9 @@ const file_farm_proto_rawDesc = "" +
 	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
 	"knowsSteps\x12+\n" +
-	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\"\x9b\x03\n" +
+	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\x12!\n" +
+	"\fmay_cut_long\x18\xfd\x0e \x01(\bR\n" +
+	"mayCutLong\"\x9b\x03\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
