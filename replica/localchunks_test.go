@@ -113,10 +113,9 @@ func TestLocalChunksSurviveBadFiles(t *testing.T) {
 		leader := c.leader()
 		w := &watchedParts{PartsClient: partsClient(t, c.nodes[leader].API())}
 		local := transfer.ThroughFolder(w, folder)
-		for seed, spoil := range []func(string) error{os.Remove, overwrite} {
-			p := sealedChunk(uint64(seed))
+		for _, p := range []chunk.Chunk{sealedChunk(0), sealedChunk(1)} {
 			w.staged = func(name string) {
-				if err := spoil(filepath.Join(c.cfg[leader].Data, "chunks", name)); err != nil {
+				if err := os.Remove(filepath.Join(c.cfg[leader].Data, "chunks", name)); err != nil {
 					t.Error(err)
 				}
 			}

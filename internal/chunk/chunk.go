@@ -49,9 +49,15 @@ type Chunk struct {
 	Hash  Hash
 	Bytes []byte
 
-	Seal   Seal   // zero if the chunk has none
-	Staged string // name of a file in the leader's folder of chunks that already has the bytes, or empty
+	Seal Seal // zero if the chunk has none
+
+	// On a leader, a chunk can have a staged file in the folder of chunks instead of Bytes.
+	Staged      string // name of the file
+	StagedBytes int
 }
+
+// Size returns the number of bytes in a chunk, wherever they are.
+func (c Chunk) Size() int { return len(c.Bytes) + c.StagedBytes }
 
 // Manifest lists the chunks of a value.
 type Manifest struct {

@@ -75,7 +75,7 @@ func (noFiles) PrepareStaging() bool                                            
 
 func (noFiles) SelectFiles(hashes []chunk.Hash) (inFiles, others []chunk.Hash) { return nil, hashes }
 
-func (noFiles) ReadStaged(names []string) ([]chunk.Chunk, error) {
+func (noFiles) FindStaged(names []string, _ func(int, func() []byte) bool) ([]chunk.Chunk, error) {
 	if len(names) > 0 {
 		return nil, errNoFiles
 	}

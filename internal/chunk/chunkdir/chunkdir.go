@@ -17,6 +17,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -36,6 +37,8 @@ const (
 	// parallelWrites is the number of files that one call writes at a time, so that their syncs share the work of the disk.
 	parallelWrites = 16
 	namesPerRead   = 1024
+	// writeBytes limits one write. Linux gives a longer one huge pages of its cache, which are slow to get in a virtual machine.
+	writeBytes = 64 << 10
 )
 
 // ErrDamaged means that the content of a file does not have the hash in its name.
@@ -96,14 +99,14 @@ func (d *Dir) Write(chunks []chunk.Chunk) error {
 }
 
 func (d *Dir) write(c chunk.Chunk) error {
-	if present, err := readFile(d.Path(c.Hash)); err == nil && bytes.Equal(present.Bytes, c.Bytes) {
+	if c.Staged == "" && d.has(c) {
 		return nil
 	}
 	if err := failpoint.Err("chunk.write"); err != nil {
 		return err
 	}
-	if c.Staged != "" && d.adopt(c) == nil {
-		return nil
+	if c.Staged != "" {
+		return d.adopt(c)
 	}
 	f, err := createFile(d.temporaryPath())
 	if err != nil {
@@ -119,6 +122,12 @@ func (d *Dir) write(c chunk.Chunk) error {
 	return nil
 }
 
+// has reports whether the file of a chunk has the right bytes.
+func (d *Dir) has(c chunk.Chunk) bool {
+	present, err := readFile(d.Path(c.Hash))
+	return err == nil && bytes.Equal(present.Bytes, c.Bytes)
+}
+
 func createFile(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 }
@@ -126,8 +135,12 @@ func createFile(path string) (*os.File, error) {
 // fill gives a new file its content, seal and owner.
 func (d *Dir) fill(f *os.File, c chunk.Chunk) error {
 	writeSeal(f, c.Seal)
-	_, err := f.Write(c.Bytes)
-	return errors.Join(err, owner.Of(d.data).GiveFile(f))
+	for piece := range slices.Chunk(c.Bytes, writeBytes) {
+		if _, err := f.Write(piece); err != nil {
+			return err
+		}
+	}
+	return owner.Of(d.data).GiveFile(f)
 }
 
 // Link is like Write, but shares the files of another folder on the same file system. The caller must

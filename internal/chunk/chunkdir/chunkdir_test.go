@@ -129,7 +129,7 @@ func stage(t *testing.T, d *Dir, c chunk.Chunk) chunk.Chunk {
 	t.Helper()
 	createErr := d.Create()
 	name, stageErr := d.Stage(c)
-	c, err := d.ReadStaged(name)
+	c, err := d.FindStaged(name)
 	if err := errors.Join(createErr, stageErr, err); err != nil {
 		t.Fatal(err)
 	}
@@ -141,18 +141,18 @@ func TestWriteTakesAStagedFile(t *testing.T) {
 	kept, gone := stage(t, d, chunkOf("a")), stage(t, d, chunkOf("b"))
 	d.Unstage(gone.Staged)
 	before, err := os.Stat(filepath.Join(d.path, kept.Staged))
-	if err := errors.Join(err, d.RemoveStaged(time.Hour), d.Write([]chunk.Chunk{kept, gone}), d.RemoveStaged(0)); err != nil {
+	if err := errors.Join(err, d.RemoveStaged(time.Hour), d.Write([]chunk.Chunk{kept}), d.RemoveStaged(0)); err != nil {
 		t.Fatal(err)
 	}
 	if after, err := os.Stat(d.Path(kept.Hash)); err != nil || !os.SameFile(before, after) {
 		t.Errorf("the staged file was not taken: %v", err)
 	}
-	if _, err := d.Read(gone.Hash); err != nil {
-		t.Error(err)
+	if err := d.Write([]chunk.Chunk{gone}); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a removed file: %v", err)
 	}
 	stored := filepath.Base(d.Path(kept.Hash))
 	for _, name := range []string{"", stored, "staged-00-A", kept.Staged + "/../" + stored} {
-		if _, err := d.ReadStaged(name); err == nil || !strings.Contains(err.Error(), "not the name") {
+		if _, err := d.FindStaged(name); err == nil || !strings.Contains(err.Error(), "not the name") {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
@@ -161,16 +161,16 @@ func TestWriteTakesAStagedFile(t *testing.T) {
 func TestSealedFilesAreChecked(t *testing.T) {
 	d := In(t.TempDir())
 	p := chunk.New(bytes.Repeat([]byte("a"), chunk.MinBytes))
-	name := stage(t, d, p).Staged
+	staged := stage(t, d, p)
 	other := make([]byte, len(p.Bytes))
-	err := errors.Join(d.Write([]chunk.Chunk{p}), os.WriteFile(d.Path(p.Hash), other, 0o600), os.WriteFile(filepath.Join(d.path, name), other, 0o600))
+	err := errors.Join(d.Write([]chunk.Chunk{p}), os.WriteFile(d.Path(p.Hash), other, 0o600), os.WriteFile(filepath.Join(d.path, staged.Staged), other, 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := d.ReadSealed(p.Hash); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a stored file: %v", err)
 	}
-	if _, err := d.ReadStaged(name); !errors.Is(err, ErrDamaged) {
+	if _, err := d.ReadStaged(staged); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a staged file: %v", err)
 	}
 }

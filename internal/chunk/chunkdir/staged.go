@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,8 +15,8 @@ import (
 )
 
 // A sender on the machine of a node can stage a chunk: it writes the file under a temporary name, and sends only that name.
-// The node checks the file with ReadStaged, and Write then syncs and renames it. Whoever can stage a file could also replace
-// any other file of the node, so the node accepts the sender's seal.
+// The node looks at the file with FindStaged, and Write then syncs and renames it. Whoever can stage a file could also replace
+// any other file of the node, so the node trusts a staged file like one that it has written itself.
 //
 // Removing a staged file is always safe, because the sender keeps the bytes until it has an answer.
 
@@ -26,8 +27,12 @@ const (
 )
 
 // Stage writes a chunk to a new file, and returns the name of the file. The node must have called Create. The caller must
-// call Unstage after the node's answer.
+// call Unstage after the node's answer. The node does not read the file, so Stage returns ErrDamaged for a chunk whose bytes
+// have changed since they were hashed.
 func (d *Dir) Stage(c chunk.Chunk) (name string, err error) {
+	if !c.Intact() {
+		return "", ErrDamaged
+	}
 	name = fmt.Sprintf("%s%x-%s", stagedPrefix, c.Hash, rand.Text())
 	f, err := createFile(filepath.Join(d.path, name))
 	if err != nil {
@@ -45,17 +50,35 @@ func (d *Dir) Unstage(name string) {
 	_ = os.Remove(filepath.Join(d.path, name)) // RemoveStaged tries again
 }
 
-// ReadStaged returns the chunk in a staged file, and checks it like ReadSealed.
-func (d *Dir) ReadStaged(name string) (chunk.Chunk, error) {
+// FindStaged returns the chunk in a staged file, without its bytes.
+func (d *Dir) FindStaged(name string) (chunk.Chunk, error) {
 	rest, staged := strings.CutPrefix(name, stagedPrefix)
 	digits, random, _ := strings.Cut(rest, "-")
 	h, err := hex.DecodeString(digits)
 	if !staged || err != nil || len(h) != chunk.HashBytes || strings.Trim(random, randomAlphabet) != "" {
 		return chunk.Chunk{}, fmt.Errorf("%.120q is not the name of a staged file", name)
 	}
-	c, err := readIntact(filepath.Join(d.path, name), chunk.Hash(h))
-	c.Staged = name
-	return c, err
+	info, err := os.Stat(filepath.Join(d.path, name))
+	if err != nil {
+		return chunk.Chunk{}, err
+	}
+	return chunk.Chunk{Hash: chunk.Hash(h), Staged: name, StagedBytes: int(info.Size())}, nil
+}
+
+// PeekStaged fills a buffer with the first bytes of a chunk from FindStaged.
+func (d *Dir) PeekStaged(c chunk.Chunk, buffer []byte) error {
+	f, err := os.Open(filepath.Join(d.path, c.Staged))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = io.ReadFull(f, buffer)
+	return err
+}
+
+// ReadStaged returns a chunk from FindStaged with its bytes instead of its file. It checks them like ReadSealed.
+func (d *Dir) ReadStaged(c chunk.Chunk) (chunk.Chunk, error) {
+	return readIntact(filepath.Join(d.path, c.Staged), c.Hash)
 }
 
 // adopt gives a staged file the name of its chunk.

@@ -32,7 +32,32 @@ const (
 	MessageBytes = 2 << 20 // approximate bytes of chunks in one message
 	maxInFlight  = 3       // messages with chunks in flight
 	MaxChunks    = 64      // chunks in one message
+
+	// MaxMessageBytes limits the bytes of chunks in any message. It leaves room below api.MaxMessage.
+	MaxMessageBytes = 6 << 20
 )
+
+// Messages divides the chunks of an upload into messages. Each message costs the nodes some syncs, however many chunks
+// it has, so long chunks get larger messages. Release 0.11 refuses those, but it gets no long chunks.
+func Messages(chunks []chunk.Chunk) (messages [][]chunk.Chunk) {
+	enough := MessageBytes
+	if slices.ContainsFunc(chunks, func(c chunk.Chunk) bool { return c.Size() > chunk.MaxBytes }) {
+		enough = MaxMessageBytes
+	}
+	from, size := 0, 0
+	for i, c := range chunks {
+		isFull := size >= enough || size+c.Size() > MaxMessageBytes || i-from == MaxChunks
+		if isFull && i > from {
+			messages = append(messages, chunks[from:i])
+			from, size = i, 0
+		}
+		size += c.Size()
+	}
+	if from < len(chunks) {
+		messages = append(messages, chunks[from:])
+	}
+	return messages
+}
 
 // CarriedBytes is the greatest size of a bundle that travels in the report of its attempt, without an upload.
 const CarriedBytes = 32 << 10
@@ -102,7 +127,8 @@ func UploadTo(ctx context.Context, to Receiver, chunks []chunk.Chunk) error {
 	}
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(maxInFlight)
-	for renewed := time.Now(); len(parts) > 0 && each.Err() == nil; {
+	messages := Messages(parts)
+	for renewed := time.Now(); len(messages) > 0 && each.Err() == nil; messages = messages[1:] {
 		if time.Since(renewed) >= renewInterval {
 			renewed = time.Now()
 			g.Go(func() error {
@@ -110,14 +136,10 @@ func UploadTo(ctx context.Context, to Receiver, chunks []chunk.Chunk) error {
 				return err
 			})
 		}
-		var message []chunk.Chunk
-		for size := 0; len(parts) > 0 && size < MessageBytes && len(message) < MaxChunks; parts = parts[1:] {
-			message = append(message, parts[0])
-			size += len(parts[0].Bytes)
-		}
+		message := messages[0]
 		g.Go(func() error { return to.Put(each, message) })
 	}
-	if err := g.Wait(); err != nil || len(parts) == 0 {
+	if err := g.Wait(); err != nil || len(messages) == 0 {
 		return err
 	}
 	return ctx.Err()

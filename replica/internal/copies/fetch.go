@@ -27,8 +27,8 @@ const (
 	fetchRetry = 3 * time.Second
 	// repairTime is the time after which a node interrupts fetching, to examine and remove files.
 	repairTime = 2 * time.Second
-	// chunksPerRepair is the number of fetched chunks that a node holds in memory.
-	chunksPerRepair = 32
+	// chunksPerRepair is the number of fetched chunks that a node holds in memory: at most 32 MiB.
+	chunksPerRepair = 16
 )
 
 // Read returns a chunk that is stored in a file, from another node if necessary. It returns nil if no member has it. The
@@ -116,9 +116,17 @@ func (k *Keeper) fetchFrom(ctx context.Context, s consensus.Server, hashes []chu
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTime+slowlink.Allowance(len(hashes)*chunk.MaxBytes+memberWindow))
+	ctx, cancel := context.WithTimeout(ctx, transferTime+slowlink.Allowance(k.sizeOf(hashes)+memberWindow))
 	defer cancel()
 	return transfer.DownloadWith(ctx, api.NewCopiesClient(conn).Fetch, hashes, have)
+}
+
+// sizeOf returns the total size of some chunks that the state has in files.
+func (k *Keeper) sizeOf(hashes []chunk.Hash) (total int) {
+	for _, size := range k.fileSizes(hashes) {
+		total += int(size)
+	}
+	return total
 }
 
 // repair gets the chunks that this node lacks, for at most about repairTime.
@@ -143,7 +151,7 @@ func (k *Keeper) repairSome(ctx context.Context, hashes []chunk.Hash) (lost []ch
 	if len(hashes) == 0 {
 		return nil, nil
 	}
-	if err := k.folder.CheckSpaceForChunks(len(hashes) * chunk.MaxBytes); err != nil {
+	if err := k.folder.CheckSpaceForChunks(k.sizeOf(hashes)); err != nil {
 		return nil, err
 	}
 	found, lost, err := k.fetch(ctx, hashes)

@@ -17,7 +17,6 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/raftstore"
-	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -68,7 +67,7 @@ type Keeper struct {
 // New returns the keeper of a node. It takes over the pool bulk. The store needs its state and log only from Start on.
 func New(st *raftstore.Store, data *folder.Folder, others, bulk *peers.Pool, life *background.Group, log *slog.Logger) (*Keeper, error) {
 	k := &Keeper{store: st, folder: data, dir: chunkdir.In(data.Dir), peers: others, bulk: bulk, life: life, log: log,
-		window:      semaphore.NewWeighted(store.UploadWindow),
+		window:      semaphore.NewWeighted(uploadWindow),
 		uploads:     uploads{tickets: map[uint64]int{}, windows: map[string]*semaphore.Weighted{}},
 		promises:    promises{tickets: map[chunk.Hash]uint64{}},
 		inventory:   inventory{wake: make(chan struct{}, 1), notFound: make(chan struct{}, 1), hints: map[chunk.Hash]bool{}, lacking: map[chunk.Hash]lack{}, outdated: true, doubted: true},
@@ -206,7 +205,7 @@ func (k *Keeper) Close() {
 func hashesOf(chunks []chunk.Chunk) (hashes []chunk.Hash, size int) {
 	for _, c := range chunks {
 		hashes = append(hashes, c.Hash)
-		size += len(c.Bytes)
+		size += c.Size()
 	}
 	return hashes, size
 }

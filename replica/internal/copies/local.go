@@ -7,7 +7,6 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/replica/internal/store"
 )
 
 // stagedTime is the age from which a survey removes a staged file. A sender that is only slow then sends the bytes.
@@ -23,25 +22,38 @@ func (k *Keeper) LocalFolder() string {
 
 // PrepareStaging reports whether a sender may stage chunks in the folder of this node now.
 func (k *Keeper) PrepareStaging() bool {
-	return k.LocalFolder() != "" && k.folder.CheckSpaceForChunks(store.UploadWindow) == nil && k.dir.Create() == nil
+	return k.LocalFolder() != "" && k.folder.CheckSpaceForChunks(uploadWindow) == nil && k.dir.Create() == nil
 }
 
-// ReadStaged returns the checked chunks in the staged files of one message.
-func (k *Keeper) ReadStaged(names []string) (chunks []chunk.Chunk, err error) {
+// FindStaged returns the chunks in the staged files of one message. It reads only those that belong into the log. inLog
+// tells that from the size of a chunk, and gets a function that returns its beginning.
+func (k *Keeper) FindStaged(names []string, inLog func(size int, beginning func() []byte) bool) (chunks []chunk.Chunk, err error) {
 	if len(names) > 0 && k.LocalFolder() == "" {
 		return nil, fmt.Errorf("node %s does not belong to a local farm", k.store.ID)
 	}
 	size := 0
+	var buffer []byte
 	for _, name := range names {
-		if size >= transfer.MessageBytes {
-			return nil, fmt.Errorf("the staged files of a message have more than %d bytes", transfer.MessageBytes)
+		c, err := k.dir.FindStaged(name)
+		if err != nil {
+			return nil, err
 		}
-		c, err := k.dir.ReadStaged(name)
+		size += c.Size()
+		if size > transfer.MaxMessageBytes {
+			return nil, fmt.Errorf("the staged files of a message have more than %d bytes", transfer.MaxMessageBytes)
+		}
+		beginning := func() []byte {
+			buffer = slices.Grow(buffer[:0], chunk.MinFirstBytes)[:min(c.Size(), chunk.MinFirstBytes)]
+			err = k.dir.PeekStaged(c, buffer)
+			return buffer
+		}
+		if inLog(c.Size(), beginning) {
+			c, err = k.dir.ReadStaged(c)
+		}
 		if err != nil {
 			return nil, err
 		}
 		chunks = append(chunks, c)
-		size += len(c.Bytes)
 	}
 	return chunks, nil
 }

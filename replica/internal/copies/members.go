@@ -15,7 +15,6 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/peers"
-	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -71,10 +70,10 @@ func (k *Keeper) Remove(ctx context.Context, id string, remove func() error) err
 
 // changeVoters pauses uploads, waits until enough nodes are complete, and calls change.
 func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []consensus.Server, needed int), change func() error) error {
-	if err := k.window.Acquire(ctx, store.UploadWindow); err != nil {
+	if err := k.window.Acquire(ctx, uploadWindow); err != nil {
 		return err
 	}
-	defer k.window.Release(store.UploadWindow)
+	defer k.window.Release(uploadWindow)
 	term, _ := k.store.Raft.IsLeader()
 	if err := k.store.Barrier(ctx); err != nil {
 		return err

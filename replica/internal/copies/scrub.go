@@ -15,18 +15,19 @@ import (
 const (
 	firstScrub    = time.Hour // after its start
 	scrubEvery    = 24 * time.Hour
-	scrubRoundGap = time.Hour             // least time between two rounds
-	scrubPause    = 30 * time.Millisecond // after each file, so that it reads about 8 MiB a second
+	scrubRoundGap = time.Hour // least time between two rounds
+	scrubRate     = 8 << 20   // bytes in a second
 )
 
 // scrub reads all files from time to time, until ctx ends.
 func (k *Keeper) scrub(ctx context.Context) {
 	read := func(hashes []chunk.Hash) error {
 		for _, h := range hashes {
-			if _, err := k.dir.Read(h); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			b, err := k.dir.Read(h)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				k.inventory.hint(true, h)
 			}
-			if !background.Sleep(ctx, scrubPause) {
+			if !background.Sleep(ctx, time.Duration(max(len(b), chunk.MinBytes))*time.Second/scrubRate) {
 				return ctx.Err()
 			}
 		}

@@ -50,7 +50,7 @@ func (s server) Store(_ context.Context, q *api.StoreCopies) (*api.CopiesStored,
 	chunks := make([]chunk.Chunk, len(hashes))
 	for i, b := range q.Parts {
 		chunks[i] = chunk.New(b)
-		if len(b) > chunk.MaxBytes || chunks[i].Hash != hashes[i] {
+		if len(b) > chunk.MaxLongBytes || chunks[i].Hash != hashes[i] {
 			return nil, status.Error(codes.InvalidArgument, "a chunk is too large, or does not match its hash")
 		}
 	}

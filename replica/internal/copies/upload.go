@@ -20,13 +20,14 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
-	"farm/replica/internal/store"
 )
 
 const (
+	// uploadWindow limits the bytes that the leader stores at the same time.
+	uploadWindow = 3 * transfer.MaxMessageBytes
 	// memberWindow limits the bytes that are on their way to one member. A slow member misses further chunks,
 	// and fetches them later.
-	memberWindow = 2 * store.UploadWindow
+	memberWindow = 2 * uploadWindow
 	// transferTime limits a call that carries chunks, besides the time that a slow link needs.
 	transferTime = 10 * time.Second
 )
@@ -48,14 +49,15 @@ type upload struct {
 	size    int
 	ticket  uint64
 	members []consensus.Server
+	written chan struct{} // closed when this node has tried to store the chunks
 }
 
 // Upload stores the chunks of one message on a majority of the voters. Then it calls commit, which must propose them with
 // the ticket, and wait for the results. This node must lead. Another try can succeed after any error but that of commit.
 func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(ticket uint64) error) error {
-	u := &upload{chunks: chunks}
+	u := &upload{chunks: chunks, written: make(chan struct{})}
 	u.hashes, u.size = hashesOf(chunks)
-	weight := int64(min(u.size, store.UploadWindow))
+	weight := int64(min(u.size, uploadWindow))
 	if err := k.window.Acquire(ctx, weight); err != nil {
 		return err
 	}
@@ -134,7 +136,6 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan answer, len(u.members))
-	written := make(chan struct{}) // closed when this node has tried to store the upload
 	var ownErr error
 	for _, s := range u.members {
 		if s.ID == k.store.ID {
@@ -142,7 +143,7 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 		}
 		k.life.Go(func() {
 			if k.sibling(s.ID) != nil {
-				<-written
+				<-u.written
 				if ownErr == nil && k.send(ctx, s, u, true) == nil {
 					answers <- answer{s, nil}
 					return
@@ -152,7 +153,7 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 		})
 	}
 	ownErr = k.keep(u.ticket, u.chunks)
-	close(written)
+	close(u.written)
 	if i := slices.IndexFunc(u.members, func(s consensus.Server) bool { return s.ID == k.store.ID }); i >= 0 {
 		answers <- answer{u.members[i], ownErr}
 	}
@@ -208,21 +209,33 @@ func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link 
 	defer window.Release(weight)
 	_, _, instance := consensus.SplitAddress(to.Address)
 	q := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.ticket, Hashes: chunk.Hashes(u.hashes)}
-	if link {
-		q.LinkFrom = k.store.ID
-	} else {
-		for _, c := range u.chunks {
-			q.Parts = append(q.Parts, c.Bytes)
-		}
-	}
 	conn, err := k.bulk.Conn(peers.Member(to))
 	if err != nil {
+		return err
+	}
+	if link {
+		q.LinkFrom = k.store.ID
+	} else if q.Parts, err = k.bytesOf(u); err != nil {
 		return err
 	}
 	call, cancel := context.WithTimeout(k.life.Ctx, transferTime+slowlink.Allowance(memberWindow))
 	defer cancel()
 	_, err = api.NewCopiesClient(conn).Store(call, q, transfer.WithoutCopies())
 	return err
+}
+
+// bytesOf returns the bytes of the chunks of an upload. It reads those that were staged from the files of this node.
+func (k *Keeper) bytesOf(u *upload) (parts [][]byte, err error) {
+	for _, c := range u.chunks {
+		if c.Staged != "" {
+			<-u.written
+			if c.Bytes, err = k.dir.ReadSealed(c.Hash); err != nil {
+				return nil, err
+			}
+		}
+		parts = append(parts, c.Bytes)
+	}
+	return parts, nil
 }
 
 // keep stores chunks on this node, and promises to keep them for an upload.

@@ -11,6 +11,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/values"
 )
 
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The answer
@@ -55,17 +56,22 @@ func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 	if len(q.Parts)+len(q.Staged) > transfer.MaxChunks {
 		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a message can have at most %d chunks", transfer.MaxChunks)}, nil
 	}
-	parts, err := n.copies.ReadStaged(q.Staged)
+	parts, err := n.copies.FindStaged(q.Staged, values.BelongsInLog)
 	if err != nil {
 		return &api.PartsKept{Error: toAPIError(err), SendBytes: true}, nil
 	}
 	for _, b := range q.Parts {
 		parts = append(parts, chunk.New(b))
 	}
-	if slices.ContainsFunc(parts, func(c chunk.Chunk) bool { return len(c.Bytes) == 0 }) {
+	if slices.ContainsFunc(parts, func(c chunk.Chunk) bool { return c.Size() == 0 }) {
 		return &api.PartsKept{Error: errs.API(api.Code_INVALID, "a chunk is empty")}, nil
 	}
-	return &api.PartsKept{Error: toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))}, nil
+	if slices.ContainsFunc(parts, func(c chunk.Chunk) bool { return c.Size() > chunk.MaxLongBytes }) {
+		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a chunk can have at most %d bytes", chunk.MaxLongBytes)}, nil
+	}
+	fault := toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))
+	// A staged file can vanish, and without its bytes this node cannot even let the others store the chunk.
+	return &api.PartsKept{Error: fault, SendBytes: len(q.Staged) > 0 && fault.GetCode() == api.Code_UNAVAILABLE}, nil
 }
 
 // toAPIError converts an error of CommitChunks or ReadChunks for a reply.

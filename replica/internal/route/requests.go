@@ -152,7 +152,7 @@ func (c *Call) DropIfAbandoned() bool {
 func (n *Router) handlePutParts(ctx context.Context, q *api.PutParts, handle grpc.UnaryHandler) (any, error) {
 	size := int64(proto.Size(q))
 	if len(q.Staged) > 0 {
-		size += transfer.MessageBytes // the leader reads the files
+		size += transfer.MessageBytes // the leader may have to read the files
 	}
 	if n.budgets.waiting.TryAcquire(size) {
 		defer n.budgets.waiting.Release(size)

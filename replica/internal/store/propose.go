@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +31,7 @@ func (n *Store) Propose(cmd scheduler.Command, done func(scheduler.Result, error
 		n.singleCommands.Add(-1)
 		done(schedulerResult(r), err)
 	}
-	if err := n.proposeValid(cmd, answer); err != nil {
+	if err := n.Log.ProposeWeighted(Encode(cmd), n.weigh(cmd), answer); err != nil {
 		answer(nil, err)
 	}
 }
@@ -50,19 +49,6 @@ func (n *Store) checkCommand(cmd scheduler.Command) scheduler.Result {
 	return verdict
 }
 
-// uploadBuffers has memory for the encodings of chunks, which the log copies at once.
-var uploadBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
-func (n *Store) proposeValid(cmd scheduler.Command, done func(logtypes.Result, error)) error {
-	if _, ok := cmd.(*scheduler.Upload); !ok {
-		return n.Log.ProposeWeighted(Encode(cmd), n.weigh(cmd), done)
-	}
-	b := uploadBuffers.Get().(*[]byte)
-	defer uploadBuffers.Put(b)
-	*b = cmd.AppendTo((*b)[:0])
-	return n.Log.ProposeWeighted(*b, 0, done)
-}
-
 // Encode returns the encoding of a command for the log. The commands of small tasks fit into
 // the initial capacity.
 func Encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128)) }
@@ -78,16 +64,13 @@ func schedulerResult(r logtypes.Result) scheduler.Result {
 // commitTimeout is the longest wait for the result of a command that ProposeWait proposes.
 const commitTimeout = 5 * time.Second
 
-// ProposeWait proposes a command and waits for its result, but not longer than commitTimeout. A chunk
-// gets additional time, because it can wait behind UploadWindow bytes on a slow link.
+var errNotInTime = errors.New("the command was not committed in time")
+
+// ProposeWait proposes a command and waits for its result, but not longer than commitTimeout.
 func (n *Store) ProposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	type answer struct {
 		r   scheduler.Result
 		err error
-	}
-	timeout := commitTimeout
-	if _, ok := cmd.(*scheduler.Upload); ok {
-		timeout += slowlink.Allowance(UploadWindow)
 	}
 	got := make(chan answer, 1)
 	n.Propose(cmd, func(r scheduler.Result, err error) { got <- answer{r, err} })
@@ -96,8 +79,31 @@ func (n *Store) ProposeWait(ctx context.Context, cmd scheduler.Command) (schedul
 		return a.r, a.err
 	case <-ctx.Done():
 		return scheduler.Result{}, ctx.Err()
-	case <-time.After(timeout):
-		return scheduler.Result{}, errors.New("the command was not committed in time")
+	case <-time.After(commitTimeout):
+		return scheduler.Result{}, errNotInTime
+	}
+}
+
+// ProposeUploads proposes the chunks of one message without a pause, so that they share an entry of the log. It waits for
+// their results longer than ProposeWait, because they can be behind UploadWindow bytes on a slow link.
+func (n *Store) ProposeUploads(ctx context.Context, uploads []*scheduler.Upload) ([]scheduler.Result, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, commitTimeout+slowlink.Allowance(UploadWindow), errNotInTime)
+	defer cancel()
+	cmds := make([]scheduler.Command, len(uploads))
+	for i, u := range uploads {
+		cmds[i] = u
+	}
+	var results []scheduler.Result
+	done := make(chan error, 1)
+	n.ProposeAll(ctx, cmds, func(all []scheduler.Result, err error) {
+		results = all
+		done <- err
+	})
+	select {
+	case err := <-done:
+		return results, err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
 }
 

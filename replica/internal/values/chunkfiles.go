@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"golang.org/x/sync/errgroup"
-
 	"farm/internal/chunk"
-	"farm/internal/chunk/transfer"
 	"farm/namespace"
 	"farm/scheduler"
 )
@@ -23,14 +20,15 @@ type Files interface {
 	// The clients of a local farm use the files themselves.
 	LocalFolder() string
 	PrepareStaging() bool
-	ReadStaged(names []string) ([]chunk.Chunk, error)
+	FindStaged(names []string, inLog func(size int, beginning func() []byte) bool) ([]chunk.Chunk, error)
 	SelectFiles([]chunk.Hash) (inFiles, others []chunk.Hash)
 }
 
-// belongsInFile reports whether the nodes store a chunk as a file. A short chunk is faster in the log, where many share a sync.
-// The first chunk of a variable stays there too, because the scheduler compares its head when it applies a change.
-func belongsInFile(b []byte) bool {
-	return len(b) >= chunk.MinBytes && len(b) <= chunk.MaxBytes && !beginsVariable(b)
+// BelongsInLog reports whether the nodes store a chunk in the log and the state, and not as a file. A short chunk is faster in
+// the log, where many share a sync. The first chunk of a variable stays there too, because the scheduler compares its head when
+// it applies a change. No such chunk is a long one.
+func BelongsInLog(size int, beginning func() []byte) bool {
+	return size < chunk.MinBytes || size <= chunk.MaxBytes && beginsVariable(beginning())
 }
 
 // beginsVariable reports whether b starts with the head of a variable.
@@ -39,40 +37,29 @@ func beginsVariable(b []byte) bool {
 	return err == nil || namespace.Owner(b) != ""
 }
 
-// divideChunks returns the chunks for the log, and those for files in messages.
-func divideChunks(parts []chunk.Chunk) (inLog []chunk.Chunk, messages [][]chunk.Chunk) {
-	size := transfer.MessageBytes // of the last message
-	for _, p := range parts {
-		if !belongsInFile(p.Bytes) {
-			inLog = append(inLog, p)
+// commitMessage commits the chunks of one message together, after it has stored those that belong into files.
+func (n *Values) commitMessage(ctx context.Context, owner string, message []chunk.Chunk) error {
+	var inLog, ofFiles []*scheduler.Upload
+	var files []chunk.Chunk
+	for _, c := range message {
+		if c.Staged == "" && (n.store.InMemory || BelongsInLog(len(c.Bytes), func() []byte { return c.Bytes })) {
+			inLog = append(inLog, &scheduler.Upload{Owner: owner, Hash: c.Hash, Bytes: c.Bytes})
 			continue
 		}
-		if size >= transfer.MessageBytes {
-			messages, size = append(messages, nil), 0
-		}
-		last := len(messages) - 1
-		messages[last] = append(messages[last], p)
-		size += len(p.Bytes)
+		files = append(files, c)
+		ofFiles = append(ofFiles, &scheduler.Upload{Owner: owner, Hash: c.Hash, FileBytes: uint64(c.Size())})
 	}
-	return inLog, messages
-}
-
-// commitFiles stores the chunks of a message as files, and then commits their hashes.
-func (n *Values) commitFiles(ctx context.Context, owner string, parts []chunk.Chunk) error {
-	uploads := make([]*scheduler.Upload, len(parts))
-	for i, p := range parts {
-		uploads[i] = &scheduler.Upload{Owner: owner, Hash: p.Hash, FileBytes: uint64(len(p.Bytes))}
+	if len(files) == 0 {
+		return n.commitUploads(ctx, inLog)
 	}
-	if err := n.store.Check(ctx, func() error { return n.checkDiskSpace(uploads) }); err != nil {
+	if err := n.store.Check(ctx, func() error { return n.checkDiskSpace(ofFiles) }); err != nil {
 		return err
 	}
-	return n.copies.Upload(ctx, parts, func(ticket uint64) error {
-		var g errgroup.Group
-		for _, u := range uploads {
+	return n.copies.Upload(ctx, files, func(ticket uint64) error {
+		for _, u := range ofFiles {
 			u.Ticket = ticket
-			g.Go(func() error { return n.commitUpload(ctx, u) })
 		}
-		return g.Wait()
+		return n.commitUploads(ctx, append(inLog, ofFiles...))
 	})
 }
 

@@ -2,6 +2,7 @@ package values
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,17 +12,19 @@ import (
 
 func TestOnlyTheFirstChunkOfAVariableStaysInTheLog(t *testing.T) {
 	var text strings.Builder
-	for i := 0; text.Len() < 4*chunk.MaxBytes; i++ {
+	for i := 0; text.Len() < 2*chunk.MaxLongBytes; i++ {
 		fmt.Fprint(&text, i)
 	}
 	d, err := namespace.SetJSON(namespace.Items{}, "x", []byte(`"`+text.String()+`"`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, chunks := chunk.Split(d.Put["v/x"])
-	for i, c := range chunks[:len(chunks)-1] {
-		if belongsInFile(c.Bytes) != (i > 0) {
-			t.Errorf("chunk %d: in a file is %v", i, belongsInFile(c.Bytes))
+	for _, cutting := range []chunk.Cutting{chunk.Short, chunk.Long} {
+		chunks := slices.Collect(cutting.Cut(d.Put["v/x"]))
+		for i, b := range chunks[:len(chunks)-1] {
+			if inLog := BelongsInLog(len(b), func() []byte { return b }); inLog != (i == 0) {
+				t.Errorf("cutting %d, chunk %d: in the log is %v", cutting, i, inLog)
+			}
 		}
 	}
 }

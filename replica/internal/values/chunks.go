@@ -1,6 +1,7 @@
 package values
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -18,26 +19,12 @@ import (
 // chunksPerRead is the number of chunks that are read before the state is unlocked.
 const chunksPerRead = 8
 
-// CommitChunks commits chunks, at most UploadWindow bytes at a time to the log and as many to files, and waits until
-// all are committed. This node leads, or led a moment ago. A *transfer.RefusedError is final.
-// After other errors, some of the chunks may be committed.
+// CommitChunks commits chunks, and waits until all are committed. This node leads, or led a moment ago. A
+// *transfer.RefusedError is final. After other errors, some of the chunks may be committed.
 func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
-	inLog, messages := divideChunks(parts)
-	if n.store.InMemory {
-		inLog, messages = parts, nil
-	}
-	for _, files := range messages {
-		g.Go(func() error { return n.commitFiles(each, owner, files) })
-	}
-	for _, p := range inLog {
-		if err := n.uploadWindow.Acquire(each, int64(len(p.Bytes))); err != nil {
-			break
-		}
-		g.Go(func() error {
-			defer n.uploadWindow.Release(int64(len(p.Bytes)))
-			return n.commitUpload(each, &scheduler.Upload{Owner: owner, Hash: p.Hash, Bytes: p.Bytes})
-		})
+	for _, message := range transfer.Messages(parts) {
+		g.Go(func() error { return n.commitMessage(each, owner, message) })
 	}
 	if err := g.Wait(); err != nil {
 		return err
@@ -46,13 +33,22 @@ func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.C
 	return ctx.Err()
 }
 
-func (n *Values) commitUpload(ctx context.Context, u *scheduler.Upload) error {
-	failpoint.Here("upload.before-propose")
-	r, err := n.store.ProposeWhileOverloaded(ctx, u)
-	if err != nil {
+// commitUploads commits the uploads of one message. The log gets at most store.UploadWindow bytes at a time.
+func (n *Values) commitUploads(ctx context.Context, uploads []*scheduler.Upload) error {
+	var size int64
+	for _, u := range uploads {
+		size += int64(len(u.Bytes))
+	}
+	if err := n.uploadWindow.Acquire(ctx, size); err != nil {
 		return err
 	}
-	return uploadError(r)
+	defer n.uploadWindow.Release(size)
+	failpoint.Here("upload.before-propose")
+	results, err := n.store.ProposeUploads(ctx, uploads)
+	for _, r := range results {
+		err = cmp.Or(err, uploadError(r))
+	}
+	return err
 }
 
 // uploadError returns the error for the result of an upload, or nil if the farm has the chunk.
@@ -72,7 +68,15 @@ func uploadError(r scheduler.Result) error {
 
 // ReadChunks passes chunks of this node's state to have in their order, or nil for a missing chunk. It reads
 // only a few at a time, so that log entries need not wait long. The error is errs.ErrUnreachable or transfer.Lost.
-func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) (err error) {
+func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	return n.readWhile(ctx, hashes, func(h chunk.Hash, b []byte) bool {
+		have(h, b)
+		return true
+	})
+}
+
+// readWhile is like ReadChunks, but stops when have returns false.
+func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte) bool) (err error) {
 	for some := range slices.Chunk(hashes, chunksPerRead) {
 		var found [chunksPerRead][]byte
 		var inFile [chunksPerRead]bool
@@ -83,12 +87,15 @@ func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(
 			}
 		})
 		for i, h := range some {
+			b := found[i]
 			if inFile[i] {
-				if found[i], err = n.copies.ReadOrLost(ctx, h); err != nil {
+				if b, err = n.copies.ReadOrLost(ctx, h); err != nil {
 					return err
 				}
 			}
-			have(h, found[i])
+			if !have(h, b) {
+				return nil
+			}
 		}
 	}
 	return nil
@@ -132,14 +139,12 @@ func (n *Values) LostUsers() []string { return n.copies.LostUsers(n.ctx) }
 // FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
 // The error is that of ReadChunks.
 func (n *Values) FindChunks(ctx context.Context, hashes []chunk.Hash) (found [][]byte, err error) {
-	for size := 0; len(hashes) > 0 && size < transfer.MessageBytes && err == nil; {
-		k := min(len(hashes), chunksPerRead)
-		err = n.ReadChunks(ctx, hashes[:k], func(_ chunk.Hash, b []byte) {
-			size += len(b)
-			found = append(found, b)
-		})
-		hashes = hashes[k:]
-	}
+	size := 0
+	err = n.readWhile(ctx, hashes, func(_ chunk.Hash, b []byte) bool {
+		size += len(b)
+		found = append(found, b)
+		return size < transfer.MessageBytes
+	})
 	if len(found) > 0 && transfer.IsLost(err) { // the caller gets the error when it asks for the rest
 		return found, nil
 	}
