@@ -97,7 +97,7 @@ func TestOnlyTheStoreUploadsChunks(t *testing.T) {
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": value}})
 	var d ItemDelta
 	patch := changes.Patch{{From: 9, To: 10, Bytes: []byte("x")}}
-	d.PutLarge("v/a", s.namespaces["n"].Large["v/a"].Patch(patch))
+	d.PutLarge("v/a", s.namespaces["n"].Large["v/a"].Patch(patch, chunk.Short))
 	s.run(d)
 	if s.HasUploads(Small) {
 		t.Fatal("a task in a stretch uploads its variables")

@@ -9,10 +9,8 @@ import (
 	"sync/atomic"
 
 	"farm/api"
-	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/wire/changes"
 )
 
 // LargeItem is the item of a large variable as a list of chunks. Its content never changes, so its versions share the
@@ -28,12 +26,16 @@ type LargeItem struct {
 	replaced int  // bytes of all replaced chunks
 }
 
-const (
-	// beginningBytes is the size of the part of a variable's item that has its header and its types.
-	beginningBytes = 64 << 10
-	// wasteShare divides the size of an item to give the most memory that its replaced chunks can keep.
-	wasteShare = 4
-)
+// beginningBytes is the size of the part of a variable's item that has its header and its types. It lies in the first chunk.
+const beginningBytes = chunk.MinFirstBytes
+
+// Cutting returns the cutting that the farm accepts from an attempt that has not ended.
+func (a *Attempt) Cutting() chunk.Cutting {
+	if a.Assign.GetMayCutLong() {
+		return chunk.Long
+	}
+	return chunk.Short
+}
 
 // IsLarge reports whether a worker with chunks keeps an item as a LargeItem.
 func IsLarge(key string, size int) bool {
@@ -46,8 +48,8 @@ func StoredItem(m chunk.Manifest, first []byte) *LargeItem {
 }
 
 // SplitItem returns an item that shares the memory of its bytes.
-func SplitItem(item []byte) *LargeItem {
-	_, chunks := transfer.Split(item)
+func SplitItem(item []byte, c chunk.Cutting) *LargeItem {
+	_, chunks := transfer.SplitVariable(item, c)
 	return itemOf(chunks)
 }
 
@@ -104,107 +106,6 @@ func (x *LargeItem) Download(get func([]chunk.Hash, func(chunk.Hash, []byte)) er
 	return chunks, nil
 }
 
-// PatchBytes estimates the memory for the chunks that a patch touches, without its new bytes.
-func (x *LargeItem) PatchBytes(edits changes.Patch) int64 {
-	return int64(min(len(edits)*chunk.MaxBytes, x.Size()))
-}
-
-// Patch returns the patched item, with the same chunks as chunk.Split would give it. It returns nil if the
-// patch does not fit, or if x is nil or needs a Download.
-func (x *LargeItem) Patch(edits changes.Patch) *LargeItem {
-	if x == nil || x.Chunks() == nil || !edits.Fits(x.Size()) {
-		return nil
-	}
-	out := cutter{chunks: make([]chunk.Chunk, 0, len(x.manifest.Chunks)+1)}
-	from, done := 0, 0 // offsets in x: of the chunk, and of the first byte that is neither written nor replaced
-	for _, c := range x.Chunks() {
-		to := from + len(c.Bytes)
-		touched := done > from
-		for ; len(edits) > 0 && (edits[0].From < to || to == x.Size()); edits = edits[1:] {
-			out.write(c.Bytes[done-from : edits[0].From-from])
-			out.write(edits[0].Bytes)
-			done, touched = edits[0].To, true
-		}
-		if !touched {
-			out.reuse(c)
-		} else if done < to {
-			out.write(c.Bytes[done-from:])
-		}
-		from, done = to, max(done, to)
-	}
-	out.finish()
-	replaced, separate := x.replaced+x.Size()-out.reused, x.separate
-	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(x.Size())) == nil { // without memory, a later patch tries again
-		separate = true
-		for i := range out.chunks {
-			out.chunks[i].Bytes = bytes.Clone(out.chunks[i].Bytes)
-		}
-	}
-	next := itemOf(out.chunks)
-	next.inherited, next.replaced, next.separate = out.old, replaced, separate
-	return next
-}
-
-// cutter cuts a stream of new bytes and old chunks into chunks. The end of a chunk depends only on its own bytes,
-// because items are smaller than chunk.FineBytes. So an old chunk stays valid if a chunk ends before it.
-type cutter struct {
-	chunks  []chunk.Chunk
-	old     []bool // for each chunk
-	pending []byte // follows the chunks
-	reused  int    // bytes of the old chunks among them
-}
-
-func (c *cutter) write(b []byte) {
-	if c.pending == nil {
-		c.pending = make([]byte, 0, chunk.MaxBytes+1)
-	}
-	for part := range slices.Chunk(b, 4*chunk.MaxBytes) { // a large edit needs no further copy
-		c.pending = append(c.pending, part...)
-		if len(c.pending) > 4*chunk.MaxBytes {
-			c.cut()
-		}
-	}
-}
-
-// cut makes chunks of the pending bytes, except for the last chunk, which further bytes could prolong.
-func (c *cutter) cut() {
-	rest := c.pending
-	for b := range chunk.Cut(c.pending) {
-		if len(b) < len(rest) {
-			c.add(b)
-			rest = rest[len(b):]
-		}
-	}
-	c.pending = append(c.pending[:0], rest...)
-}
-
-func (c *cutter) add(b []byte) {
-	c.chunks = append(c.chunks, chunk.New(bytes.Clone(b)))
-	c.old = append(c.old, false)
-}
-
-// reuse adds an old chunk, if possible without reading it.
-func (c *cutter) reuse(old chunk.Chunk) {
-	if len(c.pending) > 0 {
-		c.write(old.Bytes[:1]) // this byte stays alone if a chunk ends before it
-		c.cut()
-		if len(c.pending) > 1 {
-			c.write(old.Bytes[1:])
-			return
-		}
-		c.pending = c.pending[:0]
-	}
-	c.chunks = append(c.chunks, old)
-	c.old = append(c.old, true)
-	c.reused += len(old.Bytes)
-}
-
-func (c *cutter) finish() {
-	for b := range chunk.Cut(c.pending) {
-		c.add(b)
-	}
-}
-
 // PutLarge adds a large item to the delta.
 func (d *ItemDelta) PutLarge(key string, x *LargeItem) {
 	if d.Put == nil {
@@ -221,9 +122,10 @@ func (d *ItemDelta) PutLarge(key string, x *LargeItem) {
 func (d *ItemDelta) SplitLarge() {
 	for key, item := range d.Put {
 		if IsLarge(key, len(item)) {
-			d.PutLarge(key, SplitItem(item))
+			d.PutLarge(key, d.Bases[key].Replace(item, d.Cutting))
 		}
 	}
+	d.Bases = nil // a report must not keep them in memory
 }
 
 // SetChanges puts the changes of a namespace into a report, with the chunks of their large items. It modifies the

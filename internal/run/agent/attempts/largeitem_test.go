@@ -2,6 +2,7 @@ package attempts
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -37,36 +38,108 @@ func randomPatch(random *rand.Rand, x *LargeItem) (patch changes.Patch) {
 	return patch
 }
 
-func TestPatchedItemsHaveTheUsualChunks(t *testing.T) {
-	matches := func(x *LargeItem, item []byte) bool {
-		want := SplitItem(item)
-		sameBytes := slices.EqualFunc(x.Chunks(), want.Chunks(), func(a, b chunk.Chunk) bool { return bytes.Equal(a.Bytes, b.Bytes) })
-		return sameBytes && x.Equal(want) && x.Size() == len(item) && bytes.HasPrefix(item, x.beginning)
+// checkItem fails unless x has the bytes of an item in chunks of permitted sizes.
+func checkItem(t *testing.T, x *LargeItem, item []byte, cutting chunk.Cutting) {
+	t.Helper()
+	rest := item
+	for i, c := range x.Chunks() {
+		least, most := chunk.MinBytes, cutting.MaxBytes()
+		if i == 0 {
+			least, most = beginningBytes, chunk.MaxBytes
+		}
+		isTooShort := len(c.Bytes) < min(least, len(rest)) || len(c.Bytes) == 0
+		if isTooShort || len(c.Bytes) > most {
+			t.Fatalf("chunk %d of %d has %d bytes", i, len(x.Chunks()), len(c.Bytes))
+		}
+		if !bytes.HasPrefix(rest, c.Bytes) || x.manifest.Chunks[i] != sha256.Sum256(c.Bytes) {
+			t.Fatalf("chunk %d has wrong bytes or a wrong hash", i)
+		}
+		rest = rest[len(c.Bytes):]
 	}
+	if len(rest) > 0 || x.Size() != len(item) || !bytes.Equal(x.beginning, item[:min(len(item), beginningBytes)]) {
+		t.Fatalf("the item has %d instead of %d bytes, or a wrong beginning", x.Size(), len(item))
+	}
+}
+
+func TestPatchedItemsHaveTheirBytes(t *testing.T) {
 	for seed := range seeds.Range(4, 40) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		item := append(randomBytes(3<<20), make([]byte, seed%2<<20)...)
-		first, original := SplitItem(bytes.Clone(item)), item
-		for x, step := first, 0; step < 8 && len(item) > chunk.MaxBytes; step++ {
+		cutting := []chunk.Cutting{chunk.Short, chunk.Long}[seed/2%2]
+		item := append(randomBytes(4<<20), make([]byte, seed%2<<20)...)
+		first, original := SplitItem(bytes.Clone(item), cutting), item
+		for x, step := first, 0; step < 12 && len(item) > chunk.MaxBytes; step++ {
 			patch := randomPatch(random, x)
-			x, item = x.Patch(patch), patch.Apply(item)
-			if len(item) > 0 && !matches(x, item) {
-				t.Fatalf("seed %d, step %d: the chunks differ from the result of Split", seed, step)
+			if item = patch.Apply(item); len(item) == 0 {
+				break
 			}
+			if random.IntN(3) == 0 {
+				x = x.Replace(bytes.Clone(item), cutting)
+			} else {
+				x = x.Patch(patch, cutting)
+			}
+			checkItem(t, x, item, cutting)
 		}
-		if !matches(first, original) {
-			t.Fatalf("seed %d: the patches have changed their base", seed)
+		checkItem(t, first, original, cutting)
+	}
+}
+
+// newChunks returns the number and the bytes of the chunks that an item has, and its base lacks.
+func newChunks(x, base *LargeItem) (count, size int) {
+	for _, c := range x.Chunks() {
+		if !slices.Contains(base.manifest.Chunks, c.Hash) {
+			count, size = count+1, size+len(c.Bytes)
+		}
+	}
+	return count, size
+}
+
+func TestAChangeStoresLittleAfterTheFirstTouch(t *testing.T) {
+	const size = 12 << 20
+	for name, edit := range map[string]func(size int) changes.Edit{
+		"overwrite": func(int) changes.Edit { return changes.Edit{From: 5 << 20, To: 5<<20 + 8} },
+		"insert":    func(int) changes.Edit { return changes.Edit{From: 5 << 20, To: 5 << 20} },
+		"append":    func(size int) changes.Edit { return changes.Edit{From: size, To: size} },
+		"header":    func(int) changes.Edit { return changes.Edit{From: 10, To: 20} },
+	} {
+		for _, isWhole := range []bool{false, true} {
+			item := randomBytes(size)
+			x := SplitItem(item, chunk.Long)
+			if len(x.Chunks()) > size>>20+2 {
+				t.Fatalf("a new item has %d chunks", len(x.Chunks()))
+			}
+			for step, limit := range []int{chunk.MaxLongBytes + 8, pieceBytes + 8, pieceBytes + 8} {
+				base, patch := x, changes.Patch{edit(len(item))}
+				patch[0].Bytes = bytes.Repeat([]byte{byte(step)}, 8)
+				item = patch.Apply(item)
+				if x = base.Patch(patch, chunk.Long); isWhole {
+					x = base.Replace(item, chunk.Long)
+				}
+				if _, stored := newChunks(x, base); stored > limit || int(base.PatchBytes(patch))+8 < stored && !isWhole {
+					t.Errorf("%s, whole %t, step %d: %d bytes are new, and the estimate is %d", name, isWhole, step, stored, base.PatchBytes(patch))
+				}
+			}
+			if same := x.Replace(bytes.Clone(item), chunk.Long); !same.Equal(x) {
+				t.Errorf("%s: equal bytes give other chunks", name)
+			}
 		}
 	}
 }
 
+func TestALargeEditGetsLongChunks(t *testing.T) {
+	base := SplitItem(randomBytes(1<<20), chunk.Long)
+	x := base.Patch(changes.Patch{{From: base.Size(), To: base.Size(), Bytes: randomBytes(10 << 20)}}, chunk.Long)
+	if count, _ := newChunks(x, base); count > 6 {
+		t.Errorf("10 MiB give %d new chunks", count)
+	}
+}
+
 func TestSmallPatchCopiesLittle(t *testing.T) {
-	x := SplitItem(randomBytes(16 << 20))
+	x := SplitItem(randomBytes(16<<20), chunk.Long)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	x.Patch(changes.Patch{{From: 1 << 20, To: 1 << 20, Bytes: []byte("new")}})
+	x.Patch(changes.Patch{{From: 1 << 20, To: 1 << 20, Bytes: []byte("new")}}, chunk.Long)
 	runtime.ReadMemStats(&after)
-	if n := after.TotalAlloc - before.TotalAlloc; n > 2<<20 {
+	if n := after.TotalAlloc - before.TotalAlloc; n > chunk.MaxLongBytes+chunk.MinBytes {
 		t.Errorf("the patch allocates %d bytes", n)
 	}
 }
@@ -79,7 +152,7 @@ func TestInvalidPatches(t *testing.T) {
 		"beyond the end": {{From: 1, To: 11}},
 		"nothing left":   {{From: 0, To: 10}},
 	} {
-		if SplitItem(make([]byte, 10)).Patch(patch) != nil {
+		if SplitItem(make([]byte, 10), chunk.Long).Patch(patch, chunk.Long) != nil {
 			t.Errorf("%s: the patch is accepted", name)
 		}
 	}

@@ -61,6 +61,10 @@ type ItemDelta struct {
 	Put    map[string][]byte
 	Delete []string
 	Large  map[string]*LargeItem // large variables, of which Put has only the beginning
+
+	// SplitLarge uses these fields.
+	Cutting chunk.Cutting
+	Bases   map[string]*LargeItem // the large variables before the delta; can be nil
 }
 
 // Update is a delta that changes the content From into the next one.

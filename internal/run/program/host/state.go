@@ -286,6 +286,9 @@ func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 	switch {
 	case len(patch) > 0:
 		u.Data = patch.Overwrite(slices.Grow(u.Data, max(patch.Growth(), 0)))
+		if patch.NewBytes() >= len(u.Data)/2 { // a whole unit travels without a copy
+			change.Patch, change.Data = nil, u.Data
+		}
 	case s.hasUnit(u):
 		return s.units[u.Names[0]].Data
 	default:
