@@ -73,7 +73,8 @@ func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) 
 
 // applyPatches sets the patched items of a response. If a patch is invalid, the response gets a failure.
 // The error is a *headroom.Error.
-func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string]*attempts.LargeItem) error {
+func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest) error {
+	bases := cr.bases
 	var newChunks, newBytes int64 // estimated bytes
 	for key, patch := range resp.patches {
 		if base := bases[key]; base != nil {
@@ -89,7 +90,7 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string
 		return err
 	}
 	for key, patch := range resp.patches {
-		item := bases[key].Patch(patch.edits)
+		item := bases[key].Patch(patch.edits, cr.attempt.Cutting())
 		if item == nil || bases[key].Size() != patch.baseBytes {
 			resp.failure = &outcome.Failure{Kind: outcome.Internal, Message: fmt.Sprintf("the cell's process has sent an invalid change of %.64q", key)}
 			resp.retireChild = true
@@ -101,8 +102,8 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string
 }
 
 // changes returns all changes of the task's own namespace.
-func (resp *response) changes() attempts.ItemDelta {
-	d := attempts.ItemDelta{Put: resp.delta.Put, Delete: resp.delta.Delete}
+func (resp *response) changes(cr *childRequest) attempts.ItemDelta {
+	d := attempts.ItemDelta{Put: resp.delta.Put, Delete: resp.delta.Delete, Cutting: cr.attempt.Cutting(), Bases: cr.bases}
 	for key, item := range resp.patched {
 		d.PutLarge(key, item)
 	}

@@ -243,7 +243,7 @@ func (e *cellExecutor) runAttempt(c *child, cr *childRequest) result {
 	}
 	err := e.fetchBases(p, cr, res.response)
 	if err == nil {
-		err = e.applyPatches(p, res.response, cr.bases)
+		err = e.applyPatches(p, res.response, cr)
 	}
 	if err == nil {
 		return res

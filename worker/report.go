@@ -36,7 +36,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	var report attempts.Report
 	hasEncoded := cr.request.kind == encodeDraft && succeededInChild(res) && !res.exceeded
 	if hasEncoded {
-		report.Changes, a.Reserved = res.response.changes(), res.response.reservedBytes
+		report.Changes, a.Reserved = res.response.changes(cr), res.response.reservedBytes
 		report.Changes.SplitLarge()
 	} else {
 		report = e.reportOf(cr, res)
@@ -88,7 +88,7 @@ func (e *cellExecutor) reportOf(cr *childRequest, res result) attempts.Report {
 		a.Ran = res.ran
 		return a.ReportError(e.runContext, res.shortage, res.response.failure)
 	}
-	return e.buildReport(a, res)
+	return e.buildReport(cr, res)
 }
 
 // checkSignals returns runner.ErrSignalled if somebody has killed the child of an attempt, and the worker stops.
@@ -125,7 +125,8 @@ func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, re
 func succeededInChild(res result) bool { return res.response != nil && res.response.failure == nil }
 
 // buildReport returns the report of an attempt. It must be called without the lock.
-func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Report {
+func (e *cellExecutor) buildReport(cr *childRequest, res result) attempts.Report {
+	a := cr.attempt
 	if res.response != nil {
 		for _, w := range res.response.whole {
 			a.RecordWhole(w)
@@ -158,7 +159,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Repor
 	case a.Namespace == nil:
 		r.Put, r.Delete = nil, nil
 	case r.Ending == api.Ending_SUCCESS:
-		report.Changes = res.response.changes()
+		report.Changes = res.response.changes(cr)
 		if e.cfg.Parts != nil {
 			e.Agent.Lock()
 			smallBytes := a.Namespace.SmallBytes

@@ -40,6 +40,7 @@ type fields struct {
 	items        heldItems // all of the namespace, at the start
 	large        largeItems
 	smallBytes   int64
+	cutting      chunk.Cutting
 	lacking      []string // fields whose items the process does not have yet
 	changed      heldItems
 	patched      largeItems // belongs to changed
@@ -250,7 +251,7 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 	if err := cmp.Or(c.entry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
 		return nil, 0, err
 	}
-	large := m.large[key].Patch(edits)
+	large := m.large[key].Patch(edits, m.cutting)
 	if large == nil {
 		return nil, 0, frame.ErrInvalid
 	}
@@ -334,7 +335,7 @@ func (f *fields) mayChange(r *receiver, unit []string) bool {
 
 // changes returns the changed fields and their declarations.
 func (f *fields) changes(r *receiver) attempts.ItemDelta {
-	d := attempts.ItemDelta{Put: heldItems{}, Delete: r.binding.Delete}
+	d := attempts.ItemDelta{Put: heldItems{}, Delete: r.binding.Delete, Cutting: f.cutting, Bases: f.large}
 	maps.Copy(d.Put, r.binding.Put)
 	maps.Copy(d.Put, f.changed)
 	for key, large := range f.patched {

@@ -87,6 +87,7 @@ func (x *execution) newReceiver() *receiver {
 func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method = &methodCall{declarations: ns.DeclarationsHash, storedBytes: ns.ItemBytes}
 	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
+	x.method.cutting = x.attempt.Cutting()
 	x.method.large = maps.Clone(ns.Large)
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.identity.deployment = x.attempt.Assign.Deployment
