@@ -18,7 +18,7 @@ const (
 	ReadAhead     = 4 << 10   // what one read should request, enough for most frames
 	MaxKeptBuffer = 64 << 10  // the largest buffer that is reused for the next frame
 
-	headerBytes = 5       // the length and the type
+	HeaderBytes = 5       // the length and the type
 	firstRead   = 1 << 20 // allocated before more than the header has arrived
 )
 
@@ -30,7 +30,7 @@ func Start(b []byte, t byte) []byte { return append(b, 0, 0, 0, 0, t) }
 
 // End sets the length of the frame that b contains.
 func End(b []byte) ([]byte, error) {
-	n := len(b) - headerBytes + 1
+	n := len(b) - HeaderBytes + 1
 	if n > MaxBytes {
 		return nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)
 	}
@@ -47,7 +47,7 @@ func Read(r io.Reader, limit uint32) (t byte, body []byte, err error) {
 // ReadWith is like Read, but calls reserve with the length of the body before it
 // reads the body. reserve returns a buffer of that length, or nil for one that grows as the bytes arrive.
 func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t byte, body []byte, err error) {
-	var head [headerBytes]byte
+	var head [HeaderBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
 	}

@@ -121,7 +121,7 @@ func (c *exchange) converse() (spent bool, err error) {
 		return true, os.ErrDeadlineExceeded
 	}
 	c.places.Pass(c.request.Place)
-	if n, err := c.link.WriteAll(parts); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
+	if n, err := c.link.WriteAll(c.moveToArea(parts)); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
 		return true, &refusal{err: errStale}
 	} else if err != nil {
 		return true, err
@@ -201,6 +201,7 @@ func (c *exchange) awaitReady() error {
 	c.canYield = len(r.Rest()) > 0 && r.Bool()
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
 	c.knowsLetters = len(r.Rest()) > 0 && r.Bool()
+	c.knowsArea = len(r.Rest()) > 0 && r.Bool()
 	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {

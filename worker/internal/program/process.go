@@ -43,6 +43,7 @@ type process struct {
 	witness *sandbox.Witness // older than child
 	child   *sandbox.Process
 	link    *subprocess.Link
+	area    []byte // nil unless it calls methods, see area.go
 	places  round.Pipe
 	output  *subprocess.Output
 	meter   *subprocess.Meter
@@ -52,6 +53,7 @@ type process struct {
 	canYield     bool              // its runtime knows Request.YieldAfter
 	canKeep      bool              // its runtime knows Method.Keep
 	knowsLetters bool              // its runtime knows Method.Further
+	knowsArea    bool              // its runtime knows protocol.FrameRequestInArea
 	keeps        bool              // its fields have changes that it has not encoded, see draft.go
 	death        *subprocess.Death // nil while it lives
 	killed       bool              // a signal that the worker has not sent has ended it
@@ -101,6 +103,14 @@ func (x *execution) start(p *process) (err error) {
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
 		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true, ReadsSignals: true}
 	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
+	files := []*os.File{pipes.Requests, pipes.Responses}
+	if x.method != nil {
+		var area *os.File
+		if area, p.area = newArea(); area != nil {
+			defer area.Close()
+			files = append(files, area)
+		}
+	}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
@@ -110,7 +120,7 @@ func (x *execution) start(p *process) (err error) {
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
-		Files:     []*os.File{pipes.Requests, pipes.Responses},
+		Files:     files,
 		FileBytes: x.cfg.FileBytes,
 		OneOfMany: p.isOneOfMany,
 		Plain:     x.cfg.Plain != nil,
@@ -242,6 +252,7 @@ func (p *process) close() {
 		p.link.Close()
 		p.output.Close()
 	}
+	p.releaseArea()
 	if p.folder != nil {
 		p.ownFolder().Release()
 	}

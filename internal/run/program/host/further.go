@@ -22,7 +22,10 @@ type delivery struct {
 // deliver makes the call of a task, which must be the current one.
 func (s *server) deliver(task *Task, c *caller) delivery {
 	d := delivery{task: task, caller: c}
-	s.copiesAll = s.copiesAll && !slices.ContainsFunc(c.args, mayKeepEncoding)
+	if slices.ContainsFunc(c.args, mayKeepEncoding) {
+		s.copiesAll = false
+		worker.detach(task.Method.Arguments)
+	}
 	misfit := c.setMethodArgs(task.Request)
 	if misfit != nil {
 		d.result.Error = clip("the arguments do not fit " + task.Call + ": " + misfit.Error())
@@ -48,7 +51,7 @@ func mayKeepEncoding(parameter reflect.Value) bool {
 func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
 	began, task := time.Now(), &Task{Request: req}
 	current.Store(task)
-	s.copiesAll = req.Method.Exact && len(req.After) == 0
+	s.copiesAll = req.HasOnlyArguments()
 	last := s.deliver(task, first)
 	for i := range req.Method.Further {
 		resp.Allocated += s.allocations.Take()

@@ -7,6 +7,7 @@ package host
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -91,8 +92,9 @@ type connection struct {
 	lastArguments [protocol.MaxPostArguments]lastArgument // callMu guards them
 
 	// Only the goroutine that reads requests uses these fields.
-	request []byte // body of the present request
+	request []byte // body of the present request; nil if that is in the area
 	spare   []byte // body of an earlier one, to which nothing refers
+	area    []byte // nil before its first request, see protocol.AreaFD
 
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
 	out          *quietpipe.Writer
@@ -112,34 +114,52 @@ func lost(err error) {
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		const canYield, canKeep, knowsLetters = true, true, true
+		const canYield, canKeep, knowsLetters, knowsArea = true, true, true, true
 		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
-		return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, canYield), canKeep), knowsLetters)
+		b = wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
+		return wire.AppendBool(wire.AppendBool(b, knowsLetters), knowsArea)
 	})
 }
 
-func (c *connection) read(want byte, buf []byte) []byte {
-	t, body, err := frame.ReadTrusted(c.in, buf)
-	if err == nil && t != want {
-		err = frame.ErrInvalid
-	}
-	if err != nil {
-		lost(err)
-	}
-	return body
-}
-
 func (c *connection) nextRequest() *protocol.Request {
-	c.request = c.read(protocol.FrameRequest, c.spare)
+	t, body, err := frame.ReadTrusted(c.in, c.spare)
+	switch {
+	case err != nil:
+		lost(err)
+	case t == protocol.FrameRequestInArea:
+		c.request, body = nil, c.requestInArea(wire.NewReader(body).Uint())
+	case t == protocol.FrameRequest:
+		c.request = body
+	default:
+		lost(frame.ErrInvalid)
+	}
 	if cap(c.request) >= cap(c.spare) { // it has the memory of the spare one, or would replace it
 		c.spare = nil
 	}
-	r, err := protocol.ReadRequest(c.request)
+	r, err := protocol.ReadRequest(body)
 	if err != nil {
 		lost(err)
 	}
 	r.Place = c.places.Pass(r.Place)
 	return r
+}
+
+// requestInArea returns the body of the frame in the area.
+func (c *connection) requestInArea(frameBytes uint64) []byte {
+	if c.area == nil {
+		var err error
+		if c.area, err = mapArea(); err != nil {
+			lost(err)
+		}
+	}
+	return c.area[frame.HeaderBytes:frameBytes:frameBytes]
+}
+
+// detach gives arguments their own memory if they are in the area, which the next request overwrites.
+func (c *connection) detach(arguments [][]byte) {
+	for i := 0; c.request == nil && i < len(arguments); i++ {
+		arguments[i] = bytes.Clone(arguments[i])
+	}
 }
 
 // endRequest lets go of the present request. The next one reuses its memory if nothing refers to it.
@@ -216,7 +236,14 @@ func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
 
 // reply reads a reply. The caller must hold callMu.
 func (c *connection) reply() ([]byte, error) {
-	r := wire.NewReader(c.read(protocol.FrameReply, nil))
+	t, body, err := frame.ReadTrusted(c.in, nil)
+	if err == nil && t != protocol.FrameReply {
+		err = frame.ErrInvalid
+	}
+	if err != nil {
+		lost(err)
+	}
+	r := wire.NewReader(body)
 	if message := r.String(); message != "" {
 		return nil, errors.New(message)
 	}

@@ -21,7 +21,7 @@ import (
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
 // then another true if it knows Method.Object, a third if it knows Request.YieldAfter, a fourth if it
-// knows Method.Keep and Method.Encode, and a fifth if it knows Method.Further.
+// knows Method.Keep and Method.Encode, a fifth if it knows Method.Further, and a sixth if it knows FrameRequestInArea.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -30,10 +30,20 @@ const (
 	ResponseFD = 4
 )
 
+// The process of a method shares a file in memory with its worker, the area. Large messages reach it through the area, because
+// a pipe copies each byte twice, and switches between the processes for each filling. The worker writes to the area only between
+// two exchanges.
+const (
+	AreaFD    = 5
+	AreaBytes = 16 << 20
+)
+
 // Types of frames to the process.
 const (
 	FrameRequest = 1
 	FrameReply   = 2 // an error message, which can be empty, and data
+	// FrameRequestInArea has the size of a FrameRequest at the start of the area. See Request.HasOnlyArguments.
+	FrameRequestInArea = 3
 )
 
 // Types of frames from the process.
@@ -184,6 +194,11 @@ type Request struct {
 
 	// YieldAfter is the time after which the process starts no further input; 0: it runs all.
 	YieldAfter time.Duration
+}
+
+// HasOnlyArguments reports whether the arguments of methods are all that a decoded request shares with its frame.
+func (r *Request) HasOnlyArguments() bool {
+	return r.Method != nil && r.Method.Exact && len(r.After) == 0
 }
 
 // Append appends the body of the frame.
