@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"farm/api"
@@ -99,6 +100,10 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 			return nil, fmt.Errorf("%w: %s has %d bytes, the limit is %d", ErrLimit, k, sizes[i], MaxItemBytes)
 		}
 	}
+	level, err := n.c.conn.Level(ctx)
+	if err != nil {
+		return nil, err
+	}
 	out := make([]*api.Item, len(keys))
 	var all []chunk.Chunk
 	for i, large := range selectImportChunks(keys, sizes) {
@@ -107,7 +112,11 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 			out[i].Value = items[keys[i]]
 			continue
 		}
-		m, chunks := transfer.Split(items[keys[i]])
+		cutting := chunk.Short
+		if sizes[i] >= chunk.LargeBytes && strings.HasPrefix(keys[i], "v/") {
+			cutting = chunk.CuttingAt(level)
+		}
+		m, chunks := transfer.SplitVariable(items[keys[i]], cutting)
 		out[i].Parts, all = transfer.EncodeManifest(&m), append(all, chunks...)
 	}
 	return out, n.c.uploadChunks(ctx, all)
