@@ -60,12 +60,14 @@ func TestLargeValue(t *testing.T) {
 		return at
 	}
 	before := look("a")
-	if size < 8*numbers || parts < size/chunk.MaxBytes {
+	if size < 8*numbers || parts < size/chunk.MaxLongBytes {
 		t.Errorf("%d bytes in %d parts", size, parts)
 	}
 	if task := c.cell("e2", "a", "x[numbers/2] = 1.5\nx[numbers/2]"); task.GetError().GetKind() != "compile" {
 		t.Errorf("not what was meant: %v", task)
 	}
+	succeeded(t, "the first touch", c.cell("touch", "a", fmt.Sprintf("x[%d] = 2.5", numbers/2)))
+	before = look("a")
 	succeeded(t, "one number", c.cell("e3", "a", fmt.Sprintf("x[%d] = 1.5", numbers/2)))
 	after := look("a")
 	same := map[chunk.Hash]bool{}
@@ -200,7 +202,7 @@ func TestInvalidChunkRequests(t *testing.T) {
 		if r, err := pc.Offer(ctx, &api.OfferParts{Hashes: make([]byte, (transfer.MaxHashes+1)*chunk.HashBytes)}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
 			t.Errorf("%v %v", r, err)
 		}
-		if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{make([]byte, chunk.MaxBytes+1)}}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
+		if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{make([]byte, chunk.MaxLongBytes+1)}}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
 			t.Errorf("%v %v", r, err)
 		}
 		if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{{}}}); err != nil || r.Error.GetCode() != api.Code_INVALID {

@@ -18,6 +18,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/dev/faketime"
 	"farm/internal/dev/tier"
+	"farm/namespace"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -197,5 +198,27 @@ func TestLocalChunksKeepTheRightsOfTokens(t *testing.T) {
 		c.must(transfer.Download(ctx, worker, []chunk.Hash{foreign.Hash}, func(chunk.Hash, []byte) {
 			t.Error("a worker has read a chunk that its task does not need")
 		}))
+	})
+}
+
+// The first chunk of a variable must reach the log, also if it is staged. Long chunks are files, whatever they begin with.
+func TestLocalChunksOfVariables(t *testing.T) {
+	tier.Gate(t)
+	faketime.Test(t, func(t *testing.T) {
+		c, folder := startLocalCluster(t)
+		leader := c.leader()
+		client := partsClient(t, c.nodes[leader].API())
+		head := namespace.UnitHeads([]string{"x"}, map[string]string{"x": "[]byte"})[0]
+		first := chunk.New(slices.Concat(head, randomBytes(1, chunk.MinBytes)))
+		var long []chunk.Chunk
+		for seed := range uint64(5) {
+			long = append(long, chunk.New(slices.Concat(head, randomBytes(seed+2, chunk.MaxLongBytes-len(head)))))
+		}
+		noError(t, transfer.Upload(testContext(t), transfer.ThroughFolder(client, folder), "", append(long, first)))
+		c.awaitFiles()
+		if got := c.committed(); len(got) != len(long) || slices.Contains(got, first.Hash) {
+			t.Errorf("the farm has %d chunks in files", len(got))
+		}
+		wantChunks(t, client, append(long, first)...)
 	})
 }

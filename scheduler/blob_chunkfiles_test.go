@@ -41,3 +41,20 @@ func TestChunkInAFile(t *testing.T) {
 		t.Errorf("after the lease the file has %d bytes, and the fence is %d", s.ChunkFileSize(h), s.UploadFence())
 	}
 }
+
+func TestLongChunksNeedTheirLevel(t *testing.T) {
+	for _, c := range []struct {
+		level, size uint64
+		want        Code
+	}{
+		{chunk.LongLevel - 1, 512<<10 + 1, Limit},
+		{chunk.LongLevel, 2 << 20, OK},
+		{chunk.LongLevel, 2<<20 + 1, Limit},
+	} {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{c.level})
+		if r := s.Step(&Upload{FileBytes: c.size}); r.Code != c.want {
+			t.Errorf("level %d, %d bytes: %+v", c.level, c.size, r)
+		}
+	}
+}

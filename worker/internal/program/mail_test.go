@@ -94,3 +94,23 @@ func TestMethodDoesNotPassARefusedMessage(t *testing.T) {
 		}
 	}
 }
+
+// Large arguments arrive in memory that the next request overwrites.
+func TestMethodCanKeepItsLargeArguments(t *testing.T) {
+	tier.Nightly(t)
+	u := use(t, offices)
+	name := "shelf" + tasks.NewID()
+	call := func(method, argument string) string {
+		task := u.program.Method("Shelf."+method, argument)
+		task.Namespace = name
+		info := u.run(task)
+		u.must(info.Err())
+		return string(info.Value)
+	}
+	call("Order", "abc")
+	for _, letter := range []string{"a", "b", "c"} {
+		if got := call("Count", letter); got != "140000" {
+			t.Errorf("the shelf has %s times %s", got, letter)
+		}
+	}
+}
