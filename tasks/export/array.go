@@ -35,7 +35,7 @@ func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace
 func (r *Request) buildArray(ctx context.Context, file *os.File) error {
 	var w *npy.Writer
 	begin := func() error {
-		w = npy.NewWriter(file)
+		w = npy.NewWriter(limitedFile{file, r})
 		return nil
 	}
 	err := r.scan(ctx, false, begin, func(row *tasks.Row) error {
@@ -66,4 +66,17 @@ func (r *Request) addToArray(w *npy.Writer, v reflect.Value) error {
 		return w.Set(v)
 	}
 	return w.Append(v)
+}
+
+// limitedFile applies MaxBytes to an array. That can be far larger than its stored values, whose rows can share their memory.
+type limitedFile struct {
+	*os.File
+	request *Request
+}
+
+func (f limitedFile) WriteAt(b []byte, offset int64) (int, error) {
+	if err := f.request.checkSize(offset + int64(len(b))); err != nil {
+		return 0, err
+	}
+	return f.File.WriteAt(b, offset)
 }

@@ -230,6 +230,7 @@ func TestErrorsLeaveTheOldFile(t *testing.T) {
 		{"two.npy", withVariables("x", "y"), []setter{of(1)}, tasks.ErrInvalid, "one variable"},
 		{"texts.npy", gather, []setter{of([]string{"a"})}, tasks.ErrInvalid, "[]string"},
 		{"ragged.npy", get, []setter{of([]int{1}), of([]int{1, 2})}, tasks.ErrInvalid, "ragged"},
+		{"wide.npy", limited, []setter{of(make([]int64, 30))}, tasks.ErrLimit, "200 bytes"},
 		{"large.npy", limited, []setter{of(make([]bool, 300))}, tasks.ErrLimit, "200 bytes"},
 		{"large.csv", limited, []setter{of(make([]bool, 100))}, tasks.ErrLimit, "200 bytes"},
 		{"a.xls", get, []setter{of(1)}, tasks.ErrInvalid, "does not write .xls"},

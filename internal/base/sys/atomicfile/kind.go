@@ -21,7 +21,7 @@ type Kind string
 const (
 	Backup Kind = "a backup"
 	Export Kind = "an exported namespace"
-	// Data is text or a table, which can be compressed. The results of a job are of this kind.
+	// Data is text, a table or an array, which can be compressed. The results of a job are of this kind.
 	Data Kind = "text or a table"
 )
 
@@ -122,6 +122,7 @@ var signatures = []struct {
 	{"\x1f\x8b", Data},   // gzip
 	{"PK\x03\x04", Data}, // workbook
 	{"PAR1", Data},       // Parquet
+	{"\x93NUMPY", Data},  // array
 }
 
 // secretText matches tokens, and the keys and certificates of age, PEM and SSH.

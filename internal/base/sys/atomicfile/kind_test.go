@@ -26,6 +26,7 @@ func TestOutputReplacesOnlyItsOwnKind(t *testing.T) {
 		{"texts.jsonl", "\"-----BEGIN HERE\"\n\"farm1-x\"\n", Data},
 		{"rows.jsonl.zst", compress("1\n"), Data},
 		{"rows.gz", "\x1f\x8b\x08\x00", Data},
+		{"u.npy", "\x93NUMPY\x01\x00", Data},
 		{"cluster.json", "{}", Data},
 		{"plain", compress("farmback\x01\x00"), Backup},
 		{"encrypted", "age-encryption.org/v1\n-> X25519 abc\n", Backup},
