@@ -122,6 +122,7 @@ var signatures = []struct {
 	{"\x1f\x8b", Data},   // gzip
 	{"PK\x03\x04", Data}, // workbook
 	{"PAR1", Data},       // Parquet
+	{"\x93NUMPY", Data},  // array of NumPy
 }
 
 // secretText matches tokens, and the keys and certificates of age, PEM and SSH.
