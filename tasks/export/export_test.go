@@ -57,8 +57,10 @@ func group(t *testing.T, values ...setter) *tasks.View {
 func contentOf(t *testing.T, r *export.Request, name string) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	_, err := r.Save(t.Context(), path)
-	check(t, err)
+	for range 2 { // the second run must replace the file of the first
+		_, err := r.Save(t.Context(), path)
+		check(t, err)
+	}
 	content, err := os.ReadFile(path)
 	check(t, err)
 	return content

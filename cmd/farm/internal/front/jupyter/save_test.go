@@ -174,7 +174,7 @@ func TestSaveAndGatherOtherNamespaces(t *testing.T) {
 	c.run("xs := []int16{1, 2, 3}\n%scatter xs 2")
 	c.run("%%px\nn := len(xs)")
 	c.run("%gather n")
-	c.shows("n", "[2,1]")
+	c.shows("n", "[2, 1]")
 	for magic, want := range map[string]string{
 		"%save --from 2 n xs out.csv": ".px1,1,[3]\n",
 		"%gather --out out.csv xs":    "value\n1\n2\n3\n",
