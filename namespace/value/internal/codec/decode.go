@@ -326,6 +326,11 @@ func (d *decoder) elements(pl *Plan, p unsafe.Pointer, n int, depth int) {
 		return
 	}
 	switch pl.Kind {
+	case Array:
+		if pl.Elem.Kind < String { // see writer.elements
+			d.elements(pl.Elem, p, n*pl.Len, depth+1)
+			return
+		}
 	case Uint8, Int8:
 		copy(unsafe.Slice((*byte)(p), n), d.Bytes(n))
 		return

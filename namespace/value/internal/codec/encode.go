@@ -323,6 +323,10 @@ func (w *writer) elements(pl *Plan, p unsafe.Pointer, n int, depth int) error {
 		return nil
 	}
 	switch pl.Kind {
+	case Array:
+		if pl.Elem.Kind < String { // numbers, such as the channels of pixels, are one list in memory and in the bytes
+			return w.elements(pl.Elem, p, n*pl.Len, depth+1)
+		}
 	case Uint8, Int8:
 		w.out = append(w.out, unsafe.Slice((*byte)(p), n)...)
 		return nil

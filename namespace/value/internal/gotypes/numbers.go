@@ -10,6 +10,7 @@ import (
 
 // Numbers returns a root as a Go value whose types have no names. It returns a *codec.MismatchError unless the type of the
 // root consists of booleans and numbers in slices, arrays, pointers and interfaces. A matrix of gonum gives its rows.
+// The result can share the memory of the unit, so it is only for reading.
 func Numbers(unit []byte, index int) (v reflect.Value, err error) {
 	defer codec.RecoverError(&err)
 	descs, roots := (&codec.Reader{Data: unit}).ReadHeader()
@@ -28,6 +29,9 @@ func Numbers(unit []byte, index int) (v reflect.Value, err error) {
 		return v, &codec.CorruptError{Reason: "an array that is longer than the data"}
 	}
 	v = reflect.New(rt).Elem()
+	if isPlainList(rt) && (&listFiller{left: len(unit)}).fill(openRoot(unit, index, valuejson.MarshalOptions{}), v) {
+		return v, nil
+	}
 	return v, Exact.Decode(codec.Codec{}, unit, index, codec.Root{Value: v})
 }
 
