@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"farm/api"
 	"farm/namespace/value"
@@ -36,17 +35,29 @@ func (v *View) share(i, length int) (from, to int) {
 
 // scatterSlice encodes all parts before it sends one, so that an invalid element changes no namespace.
 func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value) error {
+	parts, err := v.encodeParts(list, func(part reflect.Value) (*sentValue, error) { return encode(part, value.Exact) })
+	if err != nil {
+		return err
+	}
+	return v.setEach(ctx, key, func(i int) *sentValue { return parts[i] })
+}
+
+// encodeParts returns the share of a list for each namespace.
+func (v *View) encodeParts(list reflect.Value, encodePart func(reflect.Value) (*sentValue, error)) ([]*sentValue, error) {
 	parts := make([]*sentValue, len(v.names))
 	err := v.each(func(i int, _ *Namespace) (err error) {
-		parts[i], err = encode(list.Slice(v.share(i, list.Len())), value.Exact)
+		parts[i], err = encodePart(list.Slice(v.share(i, list.Len())))
 		return err
 	})
 	if err != nil {
-		return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
+		return nil, v.setNothing(err)
 	}
-	ctx, tell := gatherSets(ctx, v.id, key)
-	defer tell()
-	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, parts[i], &api.SetKey{}) })
+	return parts, nil
+}
+
+// setNothing returns the first failure in an error of the view as the failure of all its namespaces.
+func (v *View) setNothing(err error) error {
+	return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
 }
 
 // firstFailure returns the error of the first namespace in an error of a view.
@@ -59,7 +70,11 @@ func firstFailure(err error) error {
 
 // jsonArray returns a JSON array of the values.
 func jsonArray(values []json.RawMessage) json.RawMessage {
-	var b bytes.Buffer
+	size := len("[]")
+	for _, j := range values {
+		size += len(j) + len(",")
+	}
+	b := bytes.NewBuffer(make([]byte, 0, size))
 	b.WriteByte('[')
 	for i, j := range values {
 		if i > 0 {
@@ -111,31 +126,6 @@ func commonExample(values []json.RawMessage) string {
 		}
 	}
 	return cmp.Or(common, exampleAny)
-}
-
-// GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
-// the order of the view. It returns all elements or an error, such as ErrInvalid if a variable is
-// not a slice or array. The elements are like Variable.JSON, and it logs a Variable.Warning once with log/slog.
-func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
-	runs := make([][]json.RawMessage, len(v.names))
-	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
-		runs[i] = nil // an earlier try may have filled it
-		x, err := n.Variable(ctx, key)
-		if err != nil {
-			return err
-		}
-		if x.Warning != "" {
-			warnOnce(key + ": " + x.Warning)
-		}
-		if err := json.Unmarshal(x.JSON, &runs[i]); err != nil {
-			return fmt.Errorf("%w: %s has type %s, which is not a slice or array", ErrInvalid, key, x.Type)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return slices.Concat(runs...), nil
 }
 
 // gather joins the parts of a slice of type S. The result is nil only if all parts are nil.

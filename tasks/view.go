@@ -21,11 +21,12 @@ const viewParallel = 64
 // have still changed, and the error is a *ViewError that lists the failures. A running loop gets the change
 // in all its namespaces between the same two rounds.
 type View struct {
-	c        *Client
-	names    []string
-	stale    bool
-	messages messageChoice
-	id       string // see WithID
+	c         *Client
+	names     []string
+	selection string // from which Select has made the view, or empty
+	stale     bool
+	messages  messageChoice
+	id        string // see WithID
 }
 
 // View returns a view of the named namespaces, in the given order without duplicates. See also
@@ -120,6 +121,11 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 		})
 	}
 	all.Wait()
+	return v.errorOf(errs)
+}
+
+// errorOf returns the *ViewError for the errors of all namespaces, or nil if none has failed.
+func (v *View) errorOf(errs []error) error {
 	var failed []*NamespaceError
 	for i, err := range errs {
 		if err != nil {
@@ -137,17 +143,18 @@ func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
 	if errors.Is(err, ErrInvalid) {
 		return err
 	}
-	if err == nil && len(v.names) > 1 {
-		err = v.c.uploadValue(ctx, x, maxPlainPush)
+	if err != nil {
+		return v.each(func(_ int, n *Namespace) error { return n.setError(key, err) })
 	}
+	x.isShared = len(v.names) > 1
+	return v.setEach(ctx, key, func(int) *sentValue { return x })
+}
+
+// setEach sets a variable in each namespace to its value.
+func (v *View) setEach(ctx context.Context, key string, valueOf func(i int) *sentValue) error {
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
-	return v.together(ctx, func(_ int, n *Namespace) error {
-		if err != nil {
-			return fmt.Errorf("set %s in %s: %w", key, n.name, err)
-		}
-		return n.setValue(ctx, key, x, &api.SetKey{})
-	})
+	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, valueOf(i), &api.SetKey{}) })
 }
 
 // Delete removes a variable or declaration from each namespace.
@@ -167,7 +174,7 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 		out[i], err = n.Variable(ctx, key)
 		return err
 	})
-	if errors.Is(err, errKeptChanging) {
+	if errors.As(err, new(*wholeReadError)) { // earlier tries can have left values of other moments
 		clear(out)
 	}
 	return out, err

@@ -72,6 +72,11 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 	return gotypes.Mode(m).Declare(unit, scope)
 }
 
+// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the converted value.
+func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err error) {
+	return gotypes.DeclareTypes(unit, scope)
+}
+
 // Infer converts the first root of a unit to a type that needs no declaration.
 func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	return gotypes.Mode(m).Infer(unit)
@@ -92,6 +97,9 @@ func FromGo(v any) (data []byte, err error) { return gotypes.FromGo(v) }
 func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 	return gotypes.ToGo(data, index, v, opt)
 }
+
+// Numbers returns a root as a Go value whose types have no names, or a *MismatchError if it has more than numbers in lists.
+func Numbers(unit []byte, index int) (reflect.Value, error) { return gotypes.Numbers(unit, index) }
 
 // IsVersionOf reports whether the type of a unit is another version of the type of the sample.
 func IsVersionOf(sample, unit []byte) (is bool) { return gotypes.IsVersionOf(sample, unit) }
