@@ -41,8 +41,8 @@ func (r *Reader) openJSON(t *scan.Text, format Format, o *ReaderOptions) (scanne
 
 // isIndented reports whether the first line of a text only opens a value, as jq writes it.
 func isIndented(t *scan.Text) bool {
-	line, _, _ := t.PeekLine() // the parser returns its error
-	return len(bytes.Trim(line, blank+"{[")) == 0
+	_, next := t.PeekPast(0, " \t\r{[") // the line can be the whole file
+	return next == '\n' || next == 0
 }
 
 func (j *jsonReader) next() (Record, error) {
@@ -113,6 +113,12 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 		return false
 	}
 	line, n, err := text.PeekLine()
+	if len(line) > sampleBytes && format == JSON && j.o.Arrays == ArraysSplit { // saves a check of the whole file
+		if _, next := text.PeekPast(n, blank); next == 0 {
+			return true
+		}
+		line = text.Rest()[:len(line)] // the window can have moved
+	}
 	if err != nil || !json.Valid(scan.WithoutPythonWords(line)) {
 		return true
 	}

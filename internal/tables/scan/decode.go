@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
@@ -33,7 +34,7 @@ func Decode(r *bufio.Reader, name string, codecs Codecs, limit int) (*Text, erro
 			return nil, err
 		}
 	}
-	t := newText(transform.NewReader(r, transform.Chain(decoder, &lineEnds{}, encoding.UTF8Validator)), 1, limit)
+	t := newText(transform.NewReader(r, transform.Chain(decoder, &lineEnds{}, utf8Validator{})), 1, limit)
 	t.IsPlain = !isMarked && name == ""
 	return t, nil
 }
@@ -58,6 +59,16 @@ func decodingError(err error, line int) error {
 	return err
 }
 
+// utf8Validator is encoding.UTF8Validator, but faster for a piece of valid text.
+type utf8Validator struct{ transform.NopResetter }
+
+func (utf8Validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	if len(src) <= len(dst) && utf8.Valid(src) {
+		return copy(dst, src), len(src), nil
+	}
+	return encoding.UTF8Validator.Transform(dst, src, atEOF)
+}
+
 // lineEnds turns carriage returns into newlines if the first line ends in one, as in the files of
 // old Macs. In other files a carriage return can be a part of a cell, so it stays.
 type lineEnds struct {
@@ -66,7 +77,8 @@ type lineEnds struct {
 }
 
 func (l *lineEnds) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
-	if !l.isKnown {
+	hasLineEnd := func() bool { return bytes.IndexByte(src, '\n') >= 0 || bytes.IndexByte(src, '\r') >= 0 } // IndexAny is slow
+	if !l.isKnown && hasLineEnd() {
 		if i := bytes.IndexAny(src, "\r\n"); i >= 0 {
 			next := bytes.TrimLeft(src[i:], "\r")
 			if len(next) == 0 && !atEOF && len(src)-i <= len("\r\r") {

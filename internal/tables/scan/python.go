@@ -38,6 +38,8 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 		nSrc = copy(dst, lines)
 		nDst, f.inString, f.escaped = nSrc, false, false
 	}
+	n := f.copyPlain(dst[nDst:], src[nSrc:])
+	nDst, nSrc = nDst+n, nSrc+n
 	for nSrc < len(src) {
 		if nDst == len(dst) {
 			return nDst, nSrc, transform.ErrShortDst
@@ -65,6 +67,25 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 		nDst, nSrc = nDst+1, nSrc+1
 	}
 	return nDst, nSrc, nil
+}
+
+// copyPlain copies a part of a long line if that has no such word, and returns its length. No word continues after a comma.
+func (f *pythonFilter) copyPlain(dst, src []byte) int {
+	part := src[:bytes.LastIndexByte(src[:min(len(src), len(dst))], ',')+1]
+	if f.escaped || bytes.IndexByte(part, '\n') >= 0 || mayHavePythonWord(part) {
+		return 0
+	}
+	inString := f.inString
+	for rest := part; len(rest) > 0; {
+		plain, escaped, hasEscape := bytes.Cut(rest, []byte{'\\'})
+		inString = inString != (bytes.Count(plain, []byte{'"'})%2 == 1)
+		if hasEscape && !inString {
+			return 0
+		}
+		rest = escaped[min(1, len(escaped)):]
+	}
+	f.inString = inString
+	return copy(dst, part)
 }
 
 // wordAt returns the first byte of b with the letters after it. It reports whether b is long enough

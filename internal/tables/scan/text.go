@@ -73,7 +73,8 @@ func (t *Text) grow() error {
 	if len(t.buf) == cap(t.buf) {
 		window, room := t.window(), t.buf[:0]
 		if 2*len(window) >= cap(room) {
-			room = make([]byte, 0, max(2*len(window), SampleBytes))
+			const growth = 4 // a record can be the whole file, and only the memory in use costs time
+			room = make([]byte, 0, max(min(growth*len(window), t.limit+SampleBytes), 2*len(window), SampleBytes))
 		}
 		t.buf, t.start = append(room, window...), 0
 	}
