@@ -12,8 +12,10 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"farm/engine/cell"
+	"farm/engine/typeinfo"
 	"farm/engine/typeinfo/packages"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
@@ -95,6 +97,25 @@ func (s *typeScope) Imported(pkg, name string) string {
 	}
 	s.imports[local], s.put[item.ImportPrefix+local] = pkg, item.Import(pkg)
 	return local + "." + name
+}
+
+// libraries has the packages that LibraryType has read, by their paths.
+var libraries sync.Map
+
+// LibraryType implements value.TypeScope.
+func (s *typeScope) LibraryType(path, name string) types.Type {
+	pkg, isKnown := libraries.Load(path)
+	if !isKnown {
+		read, err := typeinfo.New().Import(path)
+		if err != nil {
+			return nil
+		}
+		pkg, _ = libraries.LoadOrStore(path, read)
+	}
+	if t, isType := pkg.(*types.Package).Scope().Lookup(name).(*types.TypeName); isType {
+		return t.Type()
+	}
+	return nil
 }
 
 // Name implements value.TypeScope. A type keeps its name unless something other than a type has it.

@@ -11,22 +11,48 @@ import (
 	"sync"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/namespace/value"
 )
 
 // sentValue is a value on its way to one or more variables. Their sets can run at the same time.
 type sentValue struct {
 	data     []byte // JSON or a unit
+	elements []byte // unless it is nil: the rest of the unit, in the memory of the caller
 	unit     bool
 	mode     value.Mode
 	strict   bool // see api.SetKey
 	isShared bool // it goes to several namespaces
 
 	prepared sync.Map // from a form to its *preparedItem
+	joined   sync.Once
+	copied   []byte // data and elements
 	hashed   sync.Once
-	hash     [sha256.Size]byte // of data, for a set with an ID
+	hash     []byte // for a set with an ID
 	split    sync.Once
-	asGiven  upload // of data, if the leader converts it
+	asGiven  upload // if the leader converts it
+}
+
+func (x *sentValue) size() int { return len(x.data) + len(x.elements) }
+
+// whole returns the value in one piece.
+func (x *sentValue) whole() []byte {
+	if x.elements == nil {
+		return x.data
+	}
+	x.joined.Do(func() { x.copied = slices.Concat(x.data, x.elements) })
+	return x.copied
+}
+
+// sum returns the SHA-256 hash of the value.
+func (x *sentValue) sum() []byte {
+	x.hashed.Do(func() {
+		h := sha256.New()
+		h.Write(x.data)
+		h.Write(x.elements)
+		x.hash = h.Sum(nil)
+	})
+	return x.hash
 }
 
 // describe adds the variable and the kind of the value to a request.
@@ -39,6 +65,13 @@ func (x *sentValue) describe(q *api.SetKey, namespace, key string) {
 func encode(v reflect.Value, mode value.Mode) (*sentValue, error) {
 	if mode == value.Loose && v.IsValid() && value.ReadsJSON(v.Interface()) {
 		mode = value.Plain // cells expect all of such a value in the form of its JSON
+	}
+	if mode == value.Exact {
+		x := &sentValue{unit: true, mode: mode}
+		x.data, x.elements = value.EncodeInPlace(v)
+		if x.size() >= chunk.LargeBytes && x.size() <= MaxItemBytes {
+			return x, nil
+		}
 	}
 	data, err := mode.EncodeAndWarn(v, warnOnce)
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {

@@ -69,8 +69,8 @@ func (x *sentValue) checkSize() error {
 	if x.unit {
 		limit = MaxItemBytes
 	}
-	if len(x.data) > limit {
-		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(x.data), limit)
+	if x.size() > limit {
+		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, x.size(), limit)
 	}
 	return nil
 }
@@ -81,11 +81,11 @@ func (c *Client) addValue(ctx context.Context, x *sentValue, q *api.SetKey) erro
 	if x.isShared {
 		maxPlain = maxPlainPush
 	}
-	if len(x.data) <= maxPlain {
-		q.Json = x.data
+	if x.size() <= maxPlain {
+		q.Json = x.whole()
 		return nil
 	}
-	x.split.Do(func() { x.asGiven.setChunks(transfer.Split(x.data)) })
+	x.split.Do(func() { x.asGiven.setChunks(transfer.Split(x.whole())) })
 	q.Parts = x.asGiven.manifest
 	return x.asGiven.send(ctx, c)
 }

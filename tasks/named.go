@@ -34,10 +34,9 @@ func (n *Namespace) WithID(id string) *Namespace {
 // nameChange gives a set the ID by which the farm finds its earlier call. The ID has two parts: the
 // first stands for the request, and the second for the value. The farm refuses a second value.
 func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
-	x.hashed.Do(func() { x.hash = sha256.Sum256(x.data) })
 	q.Name = n.id
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
-	q.Id = fmt.Sprintf("%s%.12x", q.Request, x.hash)
+	q.Id = fmt.Sprintf("%s%.12x", q.Request, x.sum())
 }
 
 // gatherSets returns a context that collects the outcomes of a named set in one or several namespaces.

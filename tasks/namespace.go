@@ -154,7 +154,7 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 	default:
 		q.Id = NewID()
 	}
-	if len(x.data) >= chunk.LargeBytes {
+	if x.size() >= chunk.LargeBytes {
 		if err := n.setPrepared(ctx, x, q); !errors.Is(err, form.ErrNeedsLeader) {
 			return err
 		}

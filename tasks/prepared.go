@@ -65,9 +65,16 @@ func (x *sentValue) types() []byte {
 	return sample
 }
 
-// convert returns the parts of the value's item in a form.
-func (x *sentValue) convert(f form.Form) (head, unit []byte, err error) {
-	return f.Make(form.Source{Value: x.data, Unit: x.unit, Strict: x.strict, Mode: x.mode})
+// convert returns the value's item in a form, in two parts.
+func (x *sentValue) convert(f form.Form) (beginning, rest []byte, err error) {
+	head := f.HeadFor(x.data)
+	switch {
+	case head == nil || x.mode != value.Exact:
+		return f.Make(form.Source{Value: x.whole(), Unit: x.unit, Strict: x.strict, Mode: x.mode})
+	case x.elements != nil:
+		return append(head, x.data...), x.elements, nil
+	}
+	return head, x.data, nil
 }
 
 // prepare returns the item of the value in a form.
@@ -75,13 +82,13 @@ func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
 	known, _ := x.prepared.LoadOrStore(string(f), &preparedItem{})
 	p := known.(*preparedItem)
 	p.made.Do(func() {
-		var head, unit []byte
-		head, unit, p.err = x.convert(f)
-		if p.err == nil && len(unit) > MaxItemBytes {
+		var beginning, rest []byte
+		beginning, rest, p.err = x.convert(f)
+		if p.err == nil && len(beginning)+len(rest) > MaxItemBytes {
 			p.err = form.ErrNeedsLeader // it names the limit
 		}
 		if p.err == nil {
-			p.setChunks(transfer.SplitWithHead(head, unit, chunk.Long))
+			p.setChunks(transfer.SplitWithHead(beginning, rest, chunk.Long))
 		}
 	})
 	return p, p.err

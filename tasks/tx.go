@@ -220,7 +220,7 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 		x, err := encode(v, mode)
 		if err == nil {
 			x.describe(q, n.name, key)
-			q.Json = x.data
+			q.Json = x.whole()
 		}
 		return err
 	})

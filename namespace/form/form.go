@@ -50,6 +50,19 @@ type Source struct {
 // ErrNeedsLeader means that a client cannot make an item.
 var ErrNeedsLeader = errors.New("only the leader can convert the value")
 
+// HeadFor returns the variable's head if a unit in the mode Exact needs no conversion, and otherwise nil. It needs only
+// the beginning of the unit.
+func (f Form) HeadFor(unit []byte) []byte {
+	if len(f) == 0 {
+		return nil
+	}
+	v, err := item.ParseVar("", f[1:])
+	if err != nil || !bytes.HasPrefix(unit, v.Data) {
+		return nil
+	}
+	return item.Var{Type: v.Type}.Encode()
+}
+
 // Make returns the item for a value in two parts: the variable's head, and a unit that can share the memory of the value.
 // Its errors are ErrNeedsLeader, and those of a conversion by package value.
 func (f Form) Make(x Source) (head, unit []byte, err error) {
@@ -72,9 +85,6 @@ func (f Form) Make(x Source) (head, unit []byte, err error) {
 func (x Source) convert(sample []byte, hasData bool) ([]byte, error) {
 	opt := value.ReadOptions{Strict: x.Strict}
 	if x.Unit {
-		if x.Mode == value.Exact && bytes.HasPrefix(x.Value, sample) { // saves a pass over the value
-			return x.Value, nil
-		}
 		return x.Mode.Convert(sample, x.Value, opt)
 	}
 	if hasData && plainjson.HasReplacement(x.Value) {

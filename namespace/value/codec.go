@@ -68,6 +68,10 @@ const RemedyUnlock = codec.RemedyUnlock
 // Encode encodes variables with a Codec that has no engine.
 func Encode(roots []Root, lim CodecLimits) ([]Unit, error) { return codec.Encode(roots, lim) }
 
+// EncodeInPlace returns the unit of a slice in two parts, of which the second is the slice's own memory. Both are nil unless
+// the elements are stored as they are in memory.
+func EncodeInPlace(v reflect.Value) (beginning, elements []byte) { return codec.EncodeInPlace(v) }
+
 // Decode decodes a unit with a Codec that has no engine.
 func Decode(data []byte, roots []Root, lim CodecLimits) error { return codec.Decode(data, roots, lim) }
 

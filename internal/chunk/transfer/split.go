@@ -65,9 +65,9 @@ func SplitVariable(item []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk)
 }
 
 // SplitWithHead is like SplitVariable for an item in two parts. It copies only the first chunk.
-func SplitWithHead(head, unit []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
+func SplitWithHead(head, rest []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
 	return describe(func(yield func([]byte) bool) {
-		for piece := range c.Cut(unit) {
+		for piece := range c.Cut(rest) {
 			if head != nil {
 				piece, head = slices.Concat(head, piece), nil
 			}

@@ -155,7 +155,8 @@ type checkedType struct {
 	hasTwins bool
 
 	visited bool
-	real    *Plan // with the Go type; see realPlan
+	real    *Plan // see realPlan
+	std     *Plan // nil unless the type has the name of one of StdTypes
 }
 
 type checkedObject struct {
@@ -204,6 +205,9 @@ func (c *checker) header() (root int) {
 	c.types = make([]checkedType, len(descs))
 	for i, d := range descs {
 		c.types[i].TypeDesc = d
+		if d.Name != "" && StdTypes[d.Pkg+"."+d.Name] != nil {
+			c.types[i].std = PlanOfReflect(StdTypes[d.Pkg+"."+d.Name])
+		}
 	}
 	for i := range c.types {
 		c.visit(i)
@@ -366,18 +370,18 @@ func (c *checker) composite(t *checkedType, depth int) {
 
 // opaque checks a value with an encoding of its own, if this process has its type.
 func (c *checker) opaque(t *checkedType) {
-	if t.real == nil {
-		t.real = &Plan{}
-		if rt := StdTypes[t.Pkg+"."+t.Name]; rt != nil {
-			t.real = PlanOfReflect(rt)
-		}
-	}
-	if t.real.Encoding == nil {
+	if t.std == nil || t.std.Encoding == nil {
 		c.skip(c.length())
 		return
 	}
-	if err := t.real.Encoding.Decode(reflect.New(t.real.Type).UnsafePointer(), c.bytes(c.length())); err != nil {
-		c.Fail("%s: %v", ShortID(t.real), err)
+	encoded := c.bytes(c.length())
+	defer func() { // the decoders of the standard library trust their input more than this package does
+		if cause := recover(); cause != nil {
+			c.Fail("%s: %v", ShortID(t.std), cause)
+		}
+	}()
+	if err := t.std.Encoding.Decode(reflect.New(t.std.Type).UnsafePointer(), encoded); err != nil {
+		panic(err)
 	}
 }
 
@@ -471,14 +475,14 @@ func (c *checker) held(t *checkedType, depth int) bool {
 	if content.Kind == Interface || (c.keptFrom != noKey && !content.comparable) {
 		return false
 	}
-	if t.Text != "any" {
-		isError := t.Text == "error"
-		if (isError && !pl.Type.Implements(ErrorType)) || pl.Type.NumMethod() == 0 {
-			return false
-		}
-	}
 	c.value(content, depth+1)
-	return true
+	switch {
+	case t.Text == "error":
+		return pl.Type.Implements(ErrorType)
+	case t.std != nil:
+		return pl.Type.AssignableTo(t.std.Type)
+	}
+	return true // any, or an interface whose methods only its declaration shows
 }
 
 var keySeed = maphash.MakeSeed()

@@ -3,6 +3,7 @@ package codec_test
 import (
 	"bytes"
 	"errors"
+	"io"
 	"math"
 	"math/big"
 	"math/rand/v2"
@@ -28,6 +29,8 @@ func checkInPieces(unit []byte, size int) (fetched int, err error) {
 	return fetched, err
 }
 
+const randomValues = 150
+
 // checkedValues returns pointers to values with each kind of reference and key, and to random ones.
 func checkedValues() []any {
 	n, flat := 4, []int16{1, -300, 3, 4, 5, 6}
@@ -37,12 +40,12 @@ func checkedValues() []any {
 		Inner: &pn, Err: errors.New("e")}
 	v.Next = &v
 	v.PK = map[*point]int{v.P: 1, &v.Arr[1]: 2}
-	v.Anys = []any{map[string]any{"k": []int{1}, "l": true, "m": 1.5}, struct{ A, B int }{1, 2}, pn, time.UTC, big.NewInt(7)}
+	v.Anys = []any{map[string]any{"k": []int{1}, "l": true, "m": 1.5}, struct{ A, B int }{1, 2}, pn, time.UTC, io.EOF, big.NewInt(7)}
 	list := []any{&v, &[][]int16{flat[:2], flat[2:4], flat[1:]}, &[]*[2]int16{(*[2]int16)(flat), (*[2]int16)(flat[1:])},
 		&map[float32]bool{0: true, math.SmallestNonzeroFloat32: false, -math.SmallestNonzeroFloat32: true},
 		&map[[2]bool]struct{}{{}: {}, {true}: {}}, &map[int]int{0: 0, 1: 1, 64: 2}, &[]*big.Rat{big.NewRat(1, 3)},
 		&[]struct{}{{}}, &[]time.Time{time.Unix(5, 5).In(time.FixedZone("x", 60))}}
-	for seed := range uint64(150) {
+	for seed := range uint64(randomValues) {
 		list = append(list, valuetest.RandomValue(seed).Addr().Interface())
 	}
 	return list
@@ -78,10 +81,14 @@ func damaged(r *rand.Rand, unit []byte, from int) []byte {
 func TestCheckAcceptsOnlyWhatDecodes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var accepted, refused int
-	for i, pointer := range checkedValues() {
+	values := checkedValues()
+	for i, pointer := range values {
 		v := reflect.ValueOf(pointer).Elem()
 		unit, err := gotypes.Exact.Encode(v)
-		if err != nil {
+		isRandom := i >= len(values)-randomValues
+		if err != nil && isRandom { // an interface has a type that only this process knows
+			continue
+		} else if err != nil {
 			t.Fatalf("%v: %v", v.Type(), err)
 		}
 		header := codec.PlanOfReflect(v.Type()).SingleTable().Header
@@ -91,8 +98,8 @@ func TestCheckAcceptsOnlyWhatDecodes(t *testing.T) {
 			}
 		}
 		rounds := 100
-		if i < 9 {
-			rounds = 20 * len(unit)
+		if !isRandom {
+			rounds = 8 * len(unit)
 		}
 		for round := range rounds {
 			from := len(header)

@@ -150,6 +150,9 @@ func (g *Graph) units() ([]Unit, error) {
 	var units []Unit
 	for _, roots := range g.rootGroups() {
 		w := writer{g: g, lim: g.lim, out: *getBuffer()}
+		if len(g.roots) == 1 { // the rows of a matrix would grow the buffer many times
+			w.out = slices.Grow(w.out, g.usualSize())
+		}
 		u, err := w.namedUnit(roots)
 		if err != nil {
 			return nil, err
@@ -158,6 +161,15 @@ func (g *Graph) units() ([]Unit, error) {
 		units = append(units, u)
 	}
 	return units, nil
+}
+
+// usualSize estimates the size of a unit with all regions, if most of their values have a fixed size.
+func (g *Graph) usualSize() (size int) {
+	const reference = 16 // to a region, with its entry in the table of objects
+	for _, r := range g.memory {
+		size += r.count*r.plan.MinSize + reference
+	}
+	return min(size, g.lim.MaxBytes)
 }
 
 // rootGroups returns the groups of roots that share memory, in the order of their first roots.

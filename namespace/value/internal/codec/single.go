@@ -51,16 +51,43 @@ func encodeFlat(pl *Plan, p unsafe.Pointer, lim Limits) ([]byte, bool) {
 	table := pl.SingleTable()
 	size := min(s.len*int(elem.Size), lim.MaxBytes)
 	w := writer{lim: lim, out: make([]byte, 0, len(table.Header)+framing+size+size/4)} // integers can grow by a quarter
-	w.out = append(w.out, table.Header...)
-	w.uint(0) // types in interfaces
-	if pl.Kind == Slice {
-		w.uint(1)
-		w.out = AppendObject(w.out, table, elem, FormArray, s.len)
-		w.sliceExtent(TagWhole, sliceLayout{len: s.len, cap: s.len})
-		w.uint(1)
-	} else {
-		w.uint(0)
-	}
+	w.beginFlat(pl, s.len)
 	err := w.elements(elem, s.data, s.len, 0)
 	return w.out, err == nil && len(w.out) <= lim.MaxBytes
+}
+
+// beginFlat writes the bytes of such a unit before its n elements.
+func (w *writer) beginFlat(pl *Plan, n int) {
+	table := pl.SingleTable()
+	w.out = append(w.out, table.Header...)
+	w.uint(0) // types in interfaces
+	if pl.Kind != Slice {
+		w.uint(0)
+		return
+	}
+	w.uint(1)
+	w.out = AppendObject(w.out, table, pl.Elem, FormArray, n)
+	w.sliceExtent(TagWhole, sliceLayout{len: n, cap: n})
+	w.uint(1)
+}
+
+// EncodeInPlace returns the unit of a slice in two parts, of which the second is the memory of the slice itself. That is possible
+// for floats, complex numbers, bytes and arrays of these, if no type has a name. Otherwise both parts are nil.
+func EncodeInPlace(v reflect.Value) (beginning, elements []byte) {
+	if v.Kind() != reflect.Slice || v.Type().Name() != "" || v.Len() == 0 || !littleEndian {
+		return nil, nil
+	}
+	number := v.Type().Elem()
+	for number.Kind() == reflect.Array && number.Name() == "" && number.Len() > 0 {
+		number = number.Elem()
+	}
+	switch number.Kind() {
+	case reflect.Int8, reflect.Uint8, reflect.Float32, reflect.Float64, reflect.Complex64, reflect.Complex128:
+		if number.PkgPath() == "" {
+			var w writer
+			w.beginFlat(PlanOfReflect(v.Type()), v.Len())
+			return w.out, unsafe.Slice((*byte)(v.UnsafePointer()), v.Len()*int(v.Type().Elem().Size()))
+		}
+	}
+	return nil, nil
 }

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"go/token"
+	"go/types"
 	"hash/crc32"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"farm/namespace/value/internal/codec"
@@ -18,6 +21,8 @@ import (
 type TypeScope interface {
 	// Imported returns the source for a named type if cells can import it, and otherwise "".
 	Imported(pkg, name string) string
+	// LibraryType returns a type that cells can import, or nil.
+	LibraryType(pkg, name string) types.Type
 	// Name returns the name that a type gets in the namespace.
 	Name(name string) string
 	// Declare declares such a name, or checks that its declaration agrees.
@@ -86,15 +91,17 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	if t, known := d.named[from]; known {
 		return t
 	}
-	if from.Kind == codec.Interface && (from.ID == "any" || from.ID == "error") {
+	if from.Kind == codec.Interface && (hasTypesOf(from, codec.AnyType) || hasTypesOf(from, codec.ErrorType)) {
 		return declaredType{from, from.ID}
 	}
-	if codec.IsZone(from) {
+	if codec.IsZone(from) && hasTypesOf(from, reflect.TypeFor[*time.Location]()) {
 		return declaredType{from, "*" + d.scope.Imported("time", "Location")}
 	}
 	if from.Kind != codec.Refused && codec.IsLibrary(from.Pkg) {
 		if source := d.scope.Imported(from.Pkg, from.Name); source != "" {
-			checkLibraryType(from, path)
+			if !d.isLibraryType(from, map[*codec.Plan]bool{}) {
+				panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("the farm's version of Go has no such type as the client's %s", codec.ShortID(from))})
+			}
 			return declaredType{from, source}
 		}
 	}
@@ -119,12 +126,56 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	return d.named[from]
 }
 
-// checkLibraryType refuses a type that has the name of a known type, but another structure.
-func checkLibraryType(from *codec.Plan, path string) {
-	rt := stdType(from)
-	if rt != nil && !bytes.Equal(from.SingleTable().Header, codec.PlanOfReflect(rt).SingleTable().Header) {
-		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("the type %s has another structure in this farm", codec.ShortID(from))})
+// isLibraryType reports whether the description of a type agrees with the type of a library. A variable that is declared
+// with that type could not load otherwise. seen has the named types so far.
+func (d *declarer) isLibraryType(pl *codec.Plan, seen map[*codec.Plan]bool) bool {
+	if rt := stdType(pl); rt != nil {
+		return hasTypesOf(pl, rt)
 	}
+	t := d.scope.LibraryType(pl.Pkg, pl.Name)
+	return t != nil && d.describes(pl, t, seen)
+}
+
+// hasTypesOf reports whether a plan from a unit has exactly the descriptions of a Go type.
+func hasTypesOf(pl *codec.Plan, rt reflect.Type) bool {
+	return bytes.Equal(pl.SingleTable().Header, codec.PlanOfReflect(rt).SingleTable().Header)
+}
+
+// describes reports whether a plan from a unit is that of a type. A struct can have further fields.
+func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]bool) bool {
+	switch named, isNamed := types.Unalias(t).(*types.Named); {
+	case isNamed != (pl.Name != ""), isNamed && !strings.HasPrefix(pl.Name+"[", named.Obj().Name()+"["):
+		return false
+	case isNamed && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() != pl.Pkg:
+		return false
+	case seen[pl], pl.Kind == codec.Refused:
+		return true
+	case stdType(pl) != nil:
+		return d.isLibraryType(pl, seen)
+	}
+	seen[pl] = pl.Name != ""
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		return pl.Kind <= codec.UnsafePointer && codec.KindNames[pl.Kind] == types.Typ[u.Kind()].String()
+	case *types.Pointer:
+		return pl.Kind == codec.Pointer && d.describes(pl.Elem, u.Elem(), seen)
+	case *types.Slice:
+		return pl.Kind == codec.Slice && d.describes(pl.Elem, u.Elem(), seen)
+	case *types.Array:
+		return pl.Kind == codec.Array && int64(pl.Len) == u.Len() && d.describes(pl.Elem, u.Elem(), seen)
+	case *types.Map:
+		return pl.Kind == codec.Map && d.describes(pl.Key, u.Key(), seen) && d.describes(pl.Elem, u.Elem(), seen)
+	case *types.Struct:
+		rest := pl.Fields
+		for f := range u.Fields() {
+			isNext := len(rest) > 0 && rest[0].Name == f.Name() && rest[0].Embedded == f.Embedded()
+			if isNext && d.describes(rest[0].Plan, f.Type(), seen) {
+				rest = rest[1:]
+			}
+		}
+		return pl.Kind == codec.Struct && len(rest) == 0
+	}
+	return pl.Kind == codec.Interface || pl.Kind == codec.Function || pl.Kind == codec.Chan
 }
 
 // freeName returns the name of a type in the namespace. The first type with a name keeps it. A type of another package
@@ -185,6 +236,9 @@ func (d *declarer) structType(from, to *codec.Plan, path string) string {
 		line := t.source
 		f.Plan = t.plan
 		f.Embedded = f.Embedded && line[strings.LastIndexAny(line, "*.")+1:] == f.Name // unless its type has got another name
+		if f.Embedded && !canEmbed(f.Plan) {
+			panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("a struct cannot embed the type of the field %s", f.Name)})
+		}
 		if !f.Embedded {
 			line = f.Name + " " + line
 		}
@@ -194,6 +248,14 @@ func (d *declarer) structType(from, to *codec.Plan, path string) string {
 		to.Fields, lines = append(to.Fields, f), append(lines, line)
 	}
 	return "struct{" + strings.Join(lines, "; ") + "}"
+}
+
+// canEmbed reports whether Go lets a struct embed a type.
+func canEmbed(pl *codec.Plan) bool {
+	if pl.Kind != codec.Pointer {
+		return true
+	}
+	return pl.Name == "" && pl.Elem.Kind != codec.Pointer && pl.Elem.Kind != codec.Interface
 }
 
 // identifierOf returns an identifier for the name of a type: Pair_int_Item for Pair[int,example.com/shop.Item].
