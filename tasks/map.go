@@ -19,8 +19,7 @@ import (
 const (
 	// MaxChunk is the greatest value of Map.Chunk. A map chooses larger batches only for very short inputs.
 	MaxChunk = describe.MaxChunk
-	// MaxChunkBytes is the greatest size of a batch in bytes, unless a single input is larger. A
-	// map also chooses its batches so that their results have at most half of this size.
+	// MaxChunkBytes is the greatest size of a batch in bytes, unless a single input is larger.
 	MaxChunkBytes = describe.MaxChunkBytes
 	// MaxFileInputs is the greatest number of inputs of a map with InputFiles.
 	MaxFileInputs = check.MaxFileInputs

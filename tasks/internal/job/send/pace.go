@@ -33,6 +33,9 @@ const (
 	// taskTimeAim is the intended duration of a task: long enough to make the cost of a task
 	// negligible, and short enough to spread the work evenly.
 	taskTimeAim = 100 * time.Millisecond
+	// resultBytesAim is the greatest intended size of a task's results. A node writes smaller results several times,
+	// because they pass through the log, while results beyond 480 KiB become files.
+	resultBytesAim = 2 << 20
 	// adaptInterval is the interval at which a map adjusts its batch size.
 	adaptInterval = 50 * time.Millisecond
 	// roundWindows is the number of windows of tasks after which a map doubles its batch size before adaptInterval
@@ -179,13 +182,19 @@ func (p *pacer) adaptBatchSize() {
 	if g.round.took > 0 {
 		aim = max(aim, int(taskTimeAim*time.Duration(g.round.inputs)/g.round.took))
 	}
+	proven := p.provenSize(done, slots)
 	if g.resultBytes > 0 {
-		aim = min(aim, int(describe.MaxChunkBytes/2*g.results/g.resultBytes))
+		fitting := int(resultBytesAim * g.results / g.resultBytes)
+		aim = min(aim, fitting)
+		hasLargeResults := fitting <= describe.MaxChunk // each step of a slow growth would cost many writes
+		if g.trials && hasLargeResults && done >= minWindow {
+			proven = max(proven, min(fitting, p.largestBatch()))
+		}
 	}
 	old := int(p.batchSize.Load())
 	target := min(max(aim, 1), 2*old, p.largestBatch())
 	early := target == 2*old && g.round.tasks >= roundWindows*max(minWindow, windowPerSlot*int(slots))
-	if leap := min(aim, p.provenSize(done, slots)); leap >= 2*old {
+	if leap := min(aim, proven); leap >= 2*old {
 		target, early = leap, true
 	}
 	if passed < adaptInterval && !early {

@@ -1,6 +1,7 @@
 package send
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +16,12 @@ import (
 
 // batchSizes returns the batch sizes that a map on four slots chooses for its first tasks, if each input takes a given time.
 // A slot waits for the farm between two tasks.
-func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials bool) (sizes []int) {
+func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials bool) []int {
+	return batchSizesWithResults(t, tasks, each, between, trials, 0)
+}
+
+// batchSizesWithResults is batchSizes for inputs whose results have a given size.
+func batchSizesWithResults(t *testing.T, tasks int, each, between time.Duration, trials bool, bytes uint64) (sizes []int) {
 	synctest.Test(t, func(*testing.T) {
 		const slots = 4
 		m := newPacer(record.Farm{}, &check.Plan{Map: &describe.Map{Kind: kinds.Of("", ""), Spec: &api.JobSpec{}}}, &Progress{})
@@ -26,7 +32,7 @@ func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials boo
 			sizes = append(sizes, int(n))
 			time.Sleep((time.Duration(n)*each + between) / slots) // on the clock of synctest
 			m.progress.completed.Add(n)
-			m.learnFromResult(&api.Task{State: record.Succeeded, Took: n * int64(each)}, int(n))
+			m.learnFromResult(&api.Task{State: record.Succeeded, Took: n * int64(each), LargeResult: &api.Manifest{Size: uint64(n) * bytes}}, int(n))
 		}
 	})
 	return sizes
@@ -74,5 +80,19 @@ func TestTasksForAMillionInputs(t *testing.T) {
 	}
 	if inputs < 1_000_000 {
 		t.Errorf("%d tasks have only %d inputs", budget, inputs)
+	}
+}
+
+// The results of a batch soon become large enough for files. Slow inputs still keep to the intended time.
+func TestBatchesOfLargeResults(t *testing.T) {
+	for _, c := range []struct {
+		each  time.Duration
+		bytes uint64
+		want  int
+	}{{time.Millisecond, 100_000, 20}, {taskTimeAim / 4, 100_000, 4}, {taskTimeAim, 100_000, 1}, {time.Millisecond, 5 << 20, 1}} {
+		sizes := batchSizesWithResults(t, 50, c.each, 0, true, c.bytes)
+		if sizes[minWindow] != c.want || slices.Max(sizes) != c.want {
+			t.Errorf("%+v: the batches have %v inputs", c, sizes)
+		}
 	}
 }
