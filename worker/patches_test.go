@@ -3,10 +3,13 @@ package worker
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
 	"testing"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/dev/tier"
 	"farm/namespace"
 	"farm/namespace/live"
@@ -94,8 +97,8 @@ func TestPatchUploadsOldChunksOnlyOnRequest(t *testing.T) {
 	l.send(settled("a", 1), l.inNamespace("s", 1, "b", "x[7]++", nil))
 	report := l.report("b", 1)
 	s.mu.Lock()
-	if len(s.chunks) != 1 {
-		t.Errorf("the worker has uploaded %d chunks", len(s.chunks))
+	if size := len(slices.Concat(slices.Collect(maps.Values(s.chunks))...)); size == 0 || size > chunk.MaxBytes {
+		t.Errorf("the worker has uploaded %d bytes, which are not the pieces of one chunk", size)
 	}
 	s.mu.Unlock()
 	l.send(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: "b", Attempt: 1}}})
