@@ -478,13 +478,10 @@ const (
 	DefaultFiles = 12
 	// NamespaceReceipts is the level from which AdoptWork can let named work leave receipts. See ledger.go.
 	NamespaceReceipts = 12
-<<<<<<< HEAD
 	// StagedJobs is the level from which a job can take its inputs from earlier ones. See pipeline.go.
 	StagedJobs = 12
-=======
 	// LongChunks is the level from which a chunk can have chunk.MaxLongBytes. Senders know it as chunk.LongLevel.
 	LongChunks = 12
->>>>>>> arrays
 )
 
 // RaiseLevel raises the feature level.
