@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221, 0}
+	return file_farm_proto_rawDescGZIP(), []int{222, 0}
 }
 
 type Calls struct {
@@ -5677,8 +5677,10 @@ type SetKey struct {
 	Lenient       bool   `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
 	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty
 	// The change waits until this Commit with rendezvous has succeeded. The answer is its task, as soon as the farm has that.
-	Rendezvous    string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
-	Name          string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
+	Rendezvous string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
+	Name       string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
+	// From feature level 12, instead of json and parts: the client makes the stored item of a large value itself.
+	Prepared      *PreparedItem `protobuf:"bytes,165,opt,name=prepared,proto3" json:"prepared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5818,6 +5820,75 @@ func (x *SetKey) GetName() string {
 	return ""
 }
 
+func (x *SetKey) GetPrepared() *PreparedItem {
+	if x != nil {
+		return x.Prepared
+	}
+	return nil
+}
+
+// PreparedItem is the item of a variable, made for a form of package namespace/form. If the item is missing, or the
+// variable needs another form, nothing changes, and the answer is a Variable whose unit is the right form.
+type PreparedItem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Types         []byte                 `protobuf:"bytes,1,opt,name=types,proto3" json:"types,omitempty"` // for a Go value with its declaration: the beginning of its unit, which describes its types
+	Form          []byte                 `protobuf:"bytes,2,opt,name=form,proto3" json:"form,omitempty"`
+	Item          *Manifest              `protobuf:"bytes,3,opt,name=item,proto3" json:"item,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreparedItem) Reset() {
+	*x = PreparedItem{}
+	mi := &file_farm_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreparedItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreparedItem) ProtoMessage() {}
+
+func (x *PreparedItem) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreparedItem.ProtoReflect.Descriptor instead.
+func (*PreparedItem) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *PreparedItem) GetTypes() []byte {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
+func (x *PreparedItem) GetForm() []byte {
+	if x != nil {
+		return x.Form
+	}
+	return nil
+}
+
+func (x *PreparedItem) GetItem() *Manifest {
+	if x != nil {
+		return x.Item
+	}
+	return nil
+}
+
 type DeleteKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5830,7 +5901,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5913,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5926,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5887,17 +5958,22 @@ func (x *DeleteKey) GetRendezvous() string {
 }
 
 type ListNamespaces struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	Pattern       string                 `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"` // pattern with '*' and '?'; empty: all
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`    // 0: 1000
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	From      string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Pattern   string                 `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"` // pattern with '*' and '?'; empty: all
+	Limit     uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`    // 0: 1000
+	NamesOnly bool                   `protobuf:"varint,16,opt,name=names_only,json=namesOnly,proto3" json:"names_only,omitempty"`
+	// With names_only: list the namespaces of this log index, which a scan holds. The answer is CONFLICT if the hold has ended.
+	// Those that were removed since come last, in any order and perhaps twice.
+	At            uint64 `protobuf:"varint,17,opt,name=at,proto3" json:"at,omitempty"`
+	RemovedFrom   uint64 `protobuf:"varint,18,opt,name=removed_from,json=removedFrom,proto3" json:"removed_from,omitempty"` // instead of from: NamespaceList.removed_next of the answer before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5909,7 +5985,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5922,7 +5998,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5946,6 +6022,27 @@ func (x *ListNamespaces) GetLimit() uint32 {
 	return 0
 }
 
+func (x *ListNamespaces) GetNamesOnly() bool {
+	if x != nil {
+		return x.NamesOnly
+	}
+	return false
+}
+
+func (x *ListNamespaces) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *ListNamespaces) GetRemovedFrom() uint64 {
+	if x != nil {
+		return x.RemovedFrom
+	}
+	return 0
+}
+
 type GetNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -5960,7 +6057,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5972,7 +6069,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5985,7 +6082,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -6041,7 +6138,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6053,7 +6150,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6066,7 +6163,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -6100,7 +6197,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6209,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6222,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -6157,7 +6254,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6169,7 +6266,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6182,7 +6279,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -6233,7 +6330,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6245,7 +6342,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6258,7 +6355,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -6298,7 +6395,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6310,7 +6407,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6323,7 +6420,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -6375,7 +6472,7 @@ type RestoredTimer struct {
 
 func (x *RestoredTimer) Reset() {
 	*x = RestoredTimer{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6484,7 @@ func (x *RestoredTimer) String() string {
 func (*RestoredTimer) ProtoMessage() {}
 
 func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6497,7 @@ func (x *RestoredTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredTimer.ProtoReflect.Descriptor instead.
 func (*RestoredTimer) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RestoredTimer) GetTask() *Submit {
@@ -6451,7 +6548,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6560,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6573,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -6519,7 +6616,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6531,7 +6628,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6544,7 +6641,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -6583,7 +6680,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6595,7 +6692,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6608,7 +6705,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Finding) GetCode() string {
@@ -6664,7 +6761,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6676,7 +6773,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6689,7 +6786,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6755,7 +6852,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6767,7 +6864,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6780,7 +6877,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6976,7 +7073,7 @@ type JobSignature struct {
 
 func (x *JobSignature) Reset() {
 	*x = JobSignature{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6988,7 +7085,7 @@ func (x *JobSignature) String() string {
 func (*JobSignature) ProtoMessage() {}
 
 func (x *JobSignature) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7001,7 +7098,7 @@ func (x *JobSignature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSignature.ProtoReflect.Descriptor instead.
 func (*JobSignature) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JobSignature) GetResults() []byte {
@@ -7032,7 +7129,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7044,7 +7141,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7057,7 +7154,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -7107,7 +7204,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7119,7 +7216,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7132,7 +7229,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FileID) GetPath() string {
@@ -7167,7 +7264,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7179,7 +7276,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7192,7 +7289,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SealJob) GetId() string {
@@ -7227,7 +7324,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7239,7 +7336,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7252,7 +7349,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetJob) GetId() string {
@@ -7295,7 +7392,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7404,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7417,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LimitJob) GetId() string {
@@ -7376,7 +7473,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7388,7 +7485,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7401,7 +7498,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CancelJob) GetId() string {
@@ -7430,7 +7527,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7442,7 +7539,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7455,7 +7552,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7490,7 +7587,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7502,7 +7599,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7515,7 +7612,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7579,7 +7676,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7591,7 +7688,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7604,7 +7701,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7640,7 +7737,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7652,7 +7749,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7665,7 +7762,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7694,7 +7791,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7706,7 +7803,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7719,7 +7816,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7753,7 +7850,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7765,7 +7862,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7778,7 +7875,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7806,7 +7903,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7818,7 +7915,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7831,7 +7928,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7859,7 +7956,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7871,7 +7968,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7884,7 +7981,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -8001,7 +8098,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8013,7 +8110,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8026,7 +8123,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Task) GetId() string {
@@ -8638,7 +8735,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8650,7 +8747,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8663,7 +8760,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8721,7 +8818,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8733,7 +8830,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8746,7 +8843,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8819,7 +8916,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8831,7 +8928,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8844,7 +8941,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -9056,7 +9153,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9165,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9178,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -9123,7 +9220,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9135,7 +9232,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9148,7 +9245,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -9176,7 +9273,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9188,7 +9285,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9201,7 +9298,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -9239,7 +9336,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9251,7 +9348,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9264,7 +9361,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Failure) GetTask() string {
@@ -9325,7 +9422,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9337,7 +9434,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9350,7 +9447,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -9406,7 +9503,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9418,7 +9515,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9431,7 +9528,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -9471,7 +9568,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9483,7 +9580,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9496,7 +9593,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9587,7 +9684,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9599,7 +9696,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9612,7 +9709,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9647,7 +9744,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9659,7 +9756,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9672,7 +9769,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9748,7 +9845,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9760,7 +9857,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9773,7 +9870,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9793,7 +9890,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9805,7 +9902,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9818,7 +9915,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9849,7 +9946,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9861,7 +9958,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9874,7 +9971,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9927,7 +10024,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9939,7 +10036,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9952,7 +10049,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 type Overview struct {
@@ -9982,7 +10079,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9994,7 +10091,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10007,7 +10104,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -10157,7 +10254,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10169,7 +10266,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10182,7 +10279,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -10290,7 +10387,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10302,7 +10399,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10315,7 +10412,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -10377,7 +10474,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10389,7 +10486,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10402,7 +10499,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -10483,7 +10580,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10495,7 +10592,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10508,7 +10605,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10565,7 +10662,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10577,7 +10674,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10590,7 +10687,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10642,7 +10739,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10654,7 +10751,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10667,7 +10764,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10770,7 +10867,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10782,7 +10879,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10795,7 +10892,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10817,7 +10914,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10829,7 +10926,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10842,7 +10939,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10882,7 +10979,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10894,7 +10991,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10907,7 +11004,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10926,7 +11023,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10938,7 +11035,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10951,7 +11048,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10973,7 +11070,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10985,7 +11082,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10998,7 +11095,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -11040,7 +11137,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11052,7 +11149,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11065,7 +11162,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ItemChange) GetName() string {
@@ -11108,7 +11205,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11120,7 +11217,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11133,7 +11230,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -11197,7 +11294,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11209,7 +11306,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11222,7 +11319,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -11285,13 +11382,15 @@ type NamespaceList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespaces    []*Namespace           `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	At            uint64                 `protobuf:"varint,15,opt,name=at,proto3" json:"at,omitempty"`                                      // ListNamespaces.at; a node of release 0.11 lists the present, and answers with 0
+	RemovedNext   uint64                 `protobuf:"varint,16,opt,name=removed_next,json=removedNext,proto3" json:"removed_next,omitempty"` // without more: the list continues with removed namespaces, unless this is 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11303,7 +11402,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11316,7 +11415,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -11331,6 +11430,20 @@ func (x *NamespaceList) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *NamespaceList) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *NamespaceList) GetRemovedNext() uint64 {
+	if x != nil {
+		return x.RemovedNext
+	}
+	return 0
 }
 
 type Namespace struct {
@@ -11356,7 +11469,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11368,7 +11481,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11381,7 +11494,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Namespace) GetName() string {
@@ -11502,7 +11615,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11514,7 +11627,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11527,7 +11640,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11572,7 +11685,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11584,7 +11697,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11597,7 +11710,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11658,7 +11771,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11670,7 +11783,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11683,7 +11796,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11745,7 +11858,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11757,7 +11870,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11770,7 +11883,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -11855,7 +11968,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11867,7 +11980,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11880,7 +11993,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11922,7 +12035,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11934,7 +12047,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11947,7 +12060,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Declaration) GetName() string {
@@ -12046,7 +12159,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12058,7 +12171,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12071,7 +12184,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Job) GetId() string {
@@ -12508,7 +12621,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12520,7 +12633,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12533,7 +12646,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12592,7 +12705,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12604,7 +12717,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12617,7 +12730,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12721,7 +12834,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12733,7 +12846,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12746,7 +12859,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12815,7 +12928,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12827,7 +12940,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12840,7 +12953,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -12860,7 +12973,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12872,7 +12985,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12885,7 +12998,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -12932,7 +13045,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12944,7 +13057,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12957,7 +13070,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Status) GetLeader() string {
@@ -13120,7 +13233,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13132,7 +13245,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13145,7 +13258,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -13186,7 +13299,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13198,7 +13311,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13211,7 +13324,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -13240,7 +13353,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13252,7 +13365,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13265,7 +13378,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -13304,7 +13417,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13316,7 +13429,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13329,7 +13442,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Problem) GetKind() string {
@@ -13386,7 +13499,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13398,7 +13511,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13411,7 +13524,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -13452,7 +13565,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13464,7 +13577,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13477,7 +13590,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -13496,7 +13609,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13508,7 +13621,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13521,7 +13634,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 type NodeInfo struct {
@@ -13569,7 +13682,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13581,7 +13694,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13594,7 +13707,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13842,7 +13955,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13854,7 +13967,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13867,7 +13980,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13919,7 +14032,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13931,7 +14044,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13944,7 +14057,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13997,7 +14110,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14009,7 +14122,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14022,7 +14135,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 type FenceRequest struct {
@@ -14034,7 +14147,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14046,7 +14159,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14059,7 +14172,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -14078,7 +14191,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14090,7 +14203,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14103,7 +14216,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -14121,7 +14234,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14133,7 +14246,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14146,7 +14259,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 type TidyReply struct {
@@ -14157,7 +14270,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14169,7 +14282,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14182,7 +14295,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -14197,7 +14310,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14209,7 +14322,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14222,7 +14335,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -14267,7 +14380,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14279,7 +14392,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14292,7 +14405,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -14428,7 +14541,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14440,7 +14553,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14453,7 +14566,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SetAside) GetWork() string {
@@ -14502,7 +14615,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14514,7 +14627,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14527,7 +14640,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -14566,7 +14679,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14578,7 +14691,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14591,7 +14704,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14678,7 +14791,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14690,7 +14803,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14703,7 +14816,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Output) GetTask() string {
@@ -14754,7 +14867,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14766,7 +14879,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14779,7 +14892,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Progress) GetTask() string {
@@ -14843,7 +14956,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14855,7 +14968,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14868,7 +14981,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14995,7 +15108,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15007,7 +15120,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15020,7 +15133,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -15048,7 +15161,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15060,7 +15173,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15073,7 +15186,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -15112,7 +15225,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15124,7 +15237,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15137,7 +15250,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -15225,7 +15338,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15237,7 +15350,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15250,7 +15363,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -15307,7 +15420,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15319,7 +15432,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15332,7 +15445,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -15368,7 +15481,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15380,7 +15493,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15393,7 +15506,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -15426,7 +15539,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15438,7 +15551,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15451,7 +15564,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -15493,7 +15606,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15505,7 +15618,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15518,7 +15631,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15659,7 +15772,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15671,7 +15784,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15684,7 +15797,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15719,7 +15832,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15731,7 +15844,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15744,7 +15857,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15769,7 +15882,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15781,7 +15894,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15794,7 +15907,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 type Location struct {
@@ -15810,7 +15923,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15822,7 +15935,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15835,7 +15948,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Location) GetCluster() string {
@@ -15883,7 +15996,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15895,7 +16008,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15908,7 +16021,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15932,7 +16045,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15944,7 +16057,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15957,7 +16070,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -16035,7 +16148,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16047,7 +16160,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16060,7 +16173,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Complete) GetTask() string {
@@ -16309,7 +16422,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16321,7 +16434,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16334,7 +16447,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -16391,7 +16504,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16403,7 +16516,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16416,7 +16529,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Item) GetKey() string {
@@ -16458,7 +16571,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16470,7 +16583,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16483,7 +16596,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -16517,7 +16630,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16529,7 +16642,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16542,7 +16655,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -16591,7 +16704,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16603,7 +16716,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16616,7 +16729,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Executable) GetArch() string {
@@ -16644,7 +16757,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16656,7 +16769,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16669,7 +16782,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16704,7 +16817,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16716,7 +16829,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16729,7 +16842,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16756,7 +16869,7 @@ func (x *PartsNeeded) GetNode() string {
 type PutParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // worker that sends the chunks; empty: a client
-	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 512 KiB
+	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 2 MiB, or to 512 KiB below feature level 12
 	Forwarded     bool                   `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	Staged        []string               `protobuf:"bytes,1680,rep,name=staged,proto3" json:"staged,omitempty"` // names of files with further chunks; see PartsNeeded.node
 	unknownFields protoimpl.UnknownFields
@@ -16765,7 +16878,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16777,7 +16890,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16790,7 +16903,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16831,7 +16944,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16843,7 +16956,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16856,7 +16969,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16884,7 +16997,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16896,7 +17009,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16909,7 +17022,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16945,7 +17058,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16957,7 +17070,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16970,7 +17083,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -17011,7 +17124,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17023,7 +17136,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17036,7 +17149,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -17071,7 +17184,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17083,7 +17196,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17096,7 +17209,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -17334,7 +17447,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17346,7 +17459,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17359,7 +17472,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -17458,14 +17571,15 @@ type Assign struct {
 	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 below feature level 12, where such an attempt
 	// discards its files.
 	DefaultFileRoom uint64  `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
-	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"` // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
+	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"`                                // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
+	MayCutLong      bool    `protobuf:"varint,1917,opt,name=may_cut_long,json=mayCutLong,proto3" json:"may_cut_long,omitempty"` // the farm accepts chunks of up to 2 MiB; from feature level 12 on
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17477,7 +17591,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17490,7 +17604,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Assign) GetTask() string {
@@ -17899,6 +18013,13 @@ func (x *Assign) GetFeeds() []*Feed {
 	return nil
 }
 
+func (x *Assign) GetMayCutLong() bool {
+	if x != nil {
+		return x.MayCutLong
+	}
+	return false
+}
+
 // Feed describes the products that an attempt gets from one earlier job of its pipeline. A product is the result of
 // one input, with the files that it has created.
 type Feed struct {
@@ -17916,7 +18037,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17928,7 +18049,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17941,7 +18062,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Feed) GetJob() string {
@@ -18011,7 +18132,7 @@ type ProductRange struct {
 
 func (x *ProductRange) Reset() {
 	*x = ProductRange{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18023,7 +18144,7 @@ func (x *ProductRange) String() string {
 func (*ProductRange) ProtoMessage() {}
 
 func (x *ProductRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18036,7 +18157,7 @@ func (x *ProductRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRange.ProtoReflect.Descriptor instead.
 func (*ProductRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ProductRange) GetCount() uint32 {
@@ -18116,7 +18237,7 @@ type ProductRequest struct {
 
 func (x *ProductRequest) Reset() {
 	*x = ProductRequest{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18128,7 +18249,7 @@ func (x *ProductRequest) String() string {
 func (*ProductRequest) ProtoMessage() {}
 
 func (x *ProductRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18141,7 +18262,7 @@ func (x *ProductRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRequest.ProtoReflect.Descriptor instead.
 func (*ProductRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ProductRequest) GetNumber() uint64 {
@@ -18189,7 +18310,7 @@ type ProductReply struct {
 
 func (x *ProductReply) Reset() {
 	*x = ProductReply{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18201,7 +18322,7 @@ func (x *ProductReply) String() string {
 func (*ProductReply) ProtoMessage() {}
 
 func (x *ProductReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18214,7 +18335,7 @@ func (x *ProductReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductReply.ProtoReflect.Descriptor instead.
 func (*ProductReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ProductReply) GetNumber() uint64 {
@@ -18258,7 +18379,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18270,7 +18391,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18283,7 +18404,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -18392,7 +18513,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18404,7 +18525,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18417,7 +18538,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Dependency) GetTask() string {
@@ -18474,7 +18595,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18486,7 +18607,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18499,7 +18620,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -18534,7 +18655,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18546,7 +18667,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18559,7 +18680,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *TimerChange) GetName() string {
@@ -18588,7 +18709,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18600,7 +18721,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18613,7 +18734,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -18644,7 +18765,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18656,7 +18777,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18669,7 +18790,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -18709,7 +18830,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18721,7 +18842,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18734,7 +18855,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18783,7 +18904,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18795,7 +18916,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18808,7 +18929,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18837,7 +18958,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18849,7 +18970,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18862,7 +18983,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18898,7 +19019,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18910,7 +19031,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18923,7 +19044,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -18960,7 +19081,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18972,7 +19093,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18985,7 +19106,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -19033,7 +19154,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19045,7 +19166,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19058,7 +19179,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Commit) GetId() string {
@@ -19100,14 +19221,19 @@ type ReadVariables struct {
 	// longer has it.
 	At uint64 `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"`
 	// Task whose handler reads. If its token does not apply to a namespace, the key gets its stamp and the error DENIED.
-	Task          string `protobuf:"bytes,1674,opt,name=task,proto3" json:"task,omitempty"`
+	Task string `protobuf:"bytes,1674,opt,name=task,proto3" json:"task,omitempty"`
+	// Random number of a scan. With pin, the scan holds the log index, and reads there. With at, it reads at the index that it
+	// holds, and the answer is CONFLICT if the hold has ended. A node of release 0.11 ignores this field and the next two.
+	Scan          uint64 `protobuf:"varint,17,opt,name=scan,proto3" json:"scan,omitempty"`
+	Release       bool   `protobuf:"varint,18,opt,name=release,proto3" json:"release,omitempty"`                      // with scan and at: end the hold
+	TypesOnly     bool   `protobuf:"varint,19,opt,name=types_only,json=typesOnly,proto3" json:"types_only,omitempty"` // with scan: leave out the values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19119,7 +19245,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19132,7 +19258,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -19170,6 +19296,27 @@ func (x *ReadVariables) GetTask() string {
 	return ""
 }
 
+func (x *ReadVariables) GetScan() uint64 {
+	if x != nil {
+		return x.Scan
+	}
+	return 0
+}
+
+func (x *ReadVariables) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+func (x *ReadVariables) GetTypesOnly() bool {
+	if x != nil {
+		return x.TypesOnly
+	}
+	return false
+}
+
 // VariableList is the answer to ReadVariables.
 type VariableList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -19178,13 +19325,14 @@ type VariableList struct {
 	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`                  // for the first keys, as many as fit
 	Pinned        bool                   `protobuf:"varint,4,opt,name=pinned,proto3" json:"pinned,omitempty"`                 // index is pinned
 	InLoop        bool                   `protobuf:"varint,130,opt,name=in_loop,json=inLoop,proto3" json:"in_loop,omitempty"` // a loop runs in one of the namespaces, so a task there would see a later round
+	Held          bool                   `protobuf:"varint,17,opt,name=held,proto3" json:"held,omitempty"`                    // the scan holds index; there are stamps only for the values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19196,7 +19344,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19209,7 +19357,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -19247,6 +19395,13 @@ func (x *VariableList) GetInLoop() bool {
 	return false
 }
 
+func (x *VariableList) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
 // VariableOrError is one element of a VariableList.
 type VariableOrError struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -19258,7 +19413,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19270,7 +19425,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19283,7 +19438,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -19311,7 +19466,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19323,7 +19478,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19336,7 +19491,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -19369,7 +19524,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19381,7 +19536,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19394,7 +19549,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -19453,7 +19608,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19465,7 +19620,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19478,7 +19633,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -19532,7 +19687,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19544,7 +19699,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19557,7 +19712,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 type StoreLoopsRequest struct {
@@ -19568,7 +19723,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19580,7 +19735,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19593,7 +19748,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 type StoreLoopsReply struct {
@@ -19606,7 +19761,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19618,7 +19773,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19631,7 +19786,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -19657,7 +19812,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19669,7 +19824,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19682,7 +19837,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -19703,7 +19858,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19715,7 +19870,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19728,7 +19883,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19760,7 +19915,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19772,7 +19927,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19785,7 +19940,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 type TrustReply struct {
@@ -19797,7 +19952,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19809,7 +19964,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19822,7 +19977,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19846,7 +20001,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19858,7 +20013,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19871,7 +20026,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Security) GetMode() string {
@@ -19924,7 +20079,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19936,7 +20091,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19949,7 +20104,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Token) GetId() string {
@@ -20055,7 +20210,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20067,7 +20222,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20080,7 +20235,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -20114,7 +20269,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20126,7 +20281,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20139,7 +20294,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -20158,7 +20313,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20170,7 +20325,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20183,7 +20338,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -20202,7 +20357,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20214,7 +20369,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20227,7 +20382,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -20248,7 +20403,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20260,7 +20415,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20273,7 +20428,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -20300,7 +20455,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20312,7 +20467,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20325,7 +20480,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RenewToken) GetId() string {
@@ -20345,7 +20500,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20357,7 +20512,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20370,7 +20525,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -20389,7 +20544,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20401,7 +20556,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20414,7 +20569,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -20438,7 +20593,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20450,7 +20605,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20463,7 +20618,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -20518,7 +20673,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20530,7 +20685,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20543,7 +20698,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -20562,7 +20717,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20574,7 +20729,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20587,7 +20742,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -20600,7 +20755,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20612,7 +20767,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20625,7 +20780,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -20647,7 +20802,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20659,7 +20814,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20672,7 +20827,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *Enroll) GetNode() string {
@@ -20705,7 +20860,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20717,7 +20872,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20730,7 +20885,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20743,7 +20898,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20755,7 +20910,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20768,7 +20923,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20796,7 +20951,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20808,7 +20963,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20821,7 +20976,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *OpenStep) GetId() string {
@@ -20896,7 +21051,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20908,7 +21063,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20921,7 +21076,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -20970,7 +21125,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20982,7 +21137,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20995,7 +21150,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *GetStep) GetId() string {
@@ -21036,7 +21191,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21048,7 +21203,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21061,7 +21216,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -21142,7 +21297,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21154,7 +21309,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21167,7 +21322,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{224}
+	return file_farm_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -21280,7 +21435,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21292,7 +21447,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21305,7 +21460,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{225}
+	return file_farm_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -21349,7 +21504,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[226]
+	mi := &file_farm_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21361,7 +21516,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[226]
+	mi := &file_farm_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21374,7 +21529,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{226}
+	return file_farm_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -21415,7 +21570,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[227]
+	mi := &file_farm_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21427,7 +21582,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[227]
+	mi := &file_farm_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21440,7 +21595,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{227}
+	return file_farm_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -21511,7 +21666,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[228]
+	mi := &file_farm_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21523,7 +21678,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[228]
+	mi := &file_farm_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21536,7 +21691,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{228}
+	return file_farm_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Step) GetId() string {
@@ -21880,7 +22035,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[229]
+	mi := &file_farm_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21892,7 +22047,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[229]
+	mi := &file_farm_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21905,7 +22060,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{229}
+	return file_farm_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -22372,7 +22527,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\x8c\x03\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xc0\x03\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -22390,18 +22545,27 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
 	"rendezvous\x12\x13\n" +
-	"\x04name\x18\xaf\x13 \x01(\tR\x04name\"l\n" +
+	"\x04name\x18\xaf\x13 \x01(\tR\x04name\x122\n" +
+	"\bprepared\x18\xa5\x01 \x01(\v2\x15.farm.v1.PreparedItemR\bprepared\"_\n" +
+	"\fPreparedItem\x12\x14\n" +
+	"\x05types\x18\x01 \x01(\fR\x05types\x12\x12\n" +
+	"\x04form\x18\x02 \x01(\fR\x04form\x12%\n" +
+	"\x04item\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x04item\"l\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
-	"rendezvous\"T\n" +
+	"rendezvous\"\xa6\x01\n" +
 	"\x0eListNamespaces\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xae\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
+	"\n" +
+	"names_only\x18\x10 \x01(\bR\tnamesOnly\x12\x0e\n" +
+	"\x02at\x18\x11 \x01(\x04R\x02at\x12!\n" +
+	"\fremoved_from\x18\x12 \x01(\x04R\vremovedFrom\"\xae\x01\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\bR\x05items\x12 \n" +
@@ -22932,12 +23096,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x05parts\x18\x97\x01 \x01(\v2\x11.farm.v1.ManifestR\x05parts\x12\x13\n" +
 	"\x04skip\x18\x98\x01 \x01(\x04R\x04skip\x12\x13\n" +
 	"\x04root\x18\x99\x01 \x01(\x04R\x04root\x12\x19\n" +
-	"\amethods\x18\x9a\x01 \x03(\tR\amethods\"W\n" +
+	"\amethods\x18\x9a\x01 \x03(\tR\amethods\"\x8a\x01\n" +
 	"\rNamespaceList\x122\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x12.farm.v1.NamespaceR\n" +
 	"namespaces\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xd5\x03\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12\x0e\n" +
+	"\x02at\x18\x0f \x01(\x04R\x02at\x12!\n" +
+	"\fremoved_next\x18\x10 \x01(\x04R\vremovedNext\"\xd5\x03\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
@@ -23501,7 +23667,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xc3\x0e\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xe6\x0e\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -23572,7 +23738,9 @@ const file_farm_proto_rawDesc = "" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
 	"knowsSteps\x12+\n" +
 	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\x12$\n" +
-	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\"\xbb\x01\n" +
+	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\x12!\n" +
+	"\fmay_cut_long\x18\xfd\x0e \x01(\bR\n" +
+	"mayCutLong\"\xbb\x01\n" +
 	"\x04Feed\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x03R\acreated\x12\x10\n" +
@@ -23674,19 +23842,24 @@ const file_farm_proto_rawDesc = "" +
 	"\areserve\x18\x03 \x03(\tR\areserve\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\bR\n" +
-	"rendezvous\"\x99\x01\n" +
+	"rendezvous\"\xe6\x01\n" +
 	"\rReadVariables\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.farm.v1.GetKeyR\x04keys\x12,\n" +
 	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\x12\x10\n" +
 	"\x03pin\x18\x03 \x01(\bR\x03pin\x12\x0e\n" +
 	"\x02at\x18\x04 \x01(\x04R\x02at\x12\x13\n" +
-	"\x04task\x18\x8a\r \x01(\tR\x04task\"\xb0\x01\n" +
+	"\x04task\x18\x8a\r \x01(\tR\x04task\x12\x12\n" +
+	"\x04scan\x18\x11 \x01(\x04R\x04scan\x12\x18\n" +
+	"\arelease\x18\x12 \x01(\bR\arelease\x12\x1d\n" +
+	"\n" +
+	"types_only\x18\x13 \x01(\bR\ttypesOnly\"\xc4\x01\n" +
 	"\fVariableList\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12&\n" +
 	"\x06stamps\x18\x02 \x03(\v2\x0e.farm.v1.StampR\x06stamps\x120\n" +
 	"\x06values\x18\x03 \x03(\v2\x18.farm.v1.VariableOrErrorR\x06values\x12\x16\n" +
 	"\x06pinned\x18\x04 \x01(\bR\x06pinned\x12\x18\n" +
-	"\ain_loop\x18\x82\x01 \x01(\bR\x06inLoop\"f\n" +
+	"\ain_loop\x18\x82\x01 \x01(\bR\x06inLoop\x12\x12\n" +
+	"\x04held\x18\x11 \x01(\bR\x04held\"f\n" +
 	"\x0fVariableOrError\x12-\n" +
 	"\bvariable\x18\x01 \x01(\v2\x11.farm.v1.VariableR\bvariable\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"7\n" +
@@ -24019,7 +24192,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 242)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -24072,202 +24245,203 @@ var file_farm_proto_goTypes = []any{
 	(*ListTasks)(nil),         // 48: farm.v1.ListTasks
 	(*GetKey)(nil),            // 49: farm.v1.GetKey
 	(*SetKey)(nil),            // 50: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 51: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 52: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 53: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 54: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 55: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 56: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 57: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 58: farm.v1.ImportNamespace
-	(*RestoredTimer)(nil),     // 59: farm.v1.RestoredTimer
-	(*CheckCode)(nil),         // 60: farm.v1.CheckCode
-	(*Findings)(nil),          // 61: farm.v1.Findings
-	(*Finding)(nil),           // 62: farm.v1.Finding
-	(*OpenJob)(nil),           // 63: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 64: farm.v1.JobSpec
-	(*JobSignature)(nil),      // 65: farm.v1.JobSignature
-	(*Here)(nil),              // 66: farm.v1.Here
-	(*FileID)(nil),            // 67: farm.v1.FileID
-	(*SealJob)(nil),           // 68: farm.v1.SealJob
-	(*GetJob)(nil),            // 69: farm.v1.GetJob
-	(*LimitJob)(nil),          // 70: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 71: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 72: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 73: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 74: farm.v1.JobLimits
-	(*Receipt)(nil),           // 75: farm.v1.Receipt
-	(*ListJobs)(nil),          // 76: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 77: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 78: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 79: farm.v1.StopWorker
-	(*Task)(nil),              // 80: farm.v1.Task
-	(*AttemptLog)(nil),        // 81: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 82: farm.v1.TaskError
-	(*Outcome)(nil),           // 83: farm.v1.Outcome
-	(*SlowStep)(nil),          // 84: farm.v1.SlowStep
-	(*InputError)(nil),        // 85: farm.v1.InputError
-	(*FailureList)(nil),       // 86: farm.v1.FailureList
-	(*Failure)(nil),           // 87: farm.v1.Failure
-	(*TaskList)(nil),          // 88: farm.v1.TaskList
-	(*InputRange)(nil),        // 89: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 90: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 91: farm.v1.GetActivity
-	(*Activity)(nil),          // 92: farm.v1.Activity
-	(*CountCalls)(nil),        // 93: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 94: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 95: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 96: farm.v1.GetOverview
-	(*Overview)(nil),          // 97: farm.v1.Overview
-	(*QueueActivity)(nil),     // 98: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 99: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 100: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 101: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 102: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 103: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 104: farm.v1.GetWork
-	(*TaskWork)(nil),          // 105: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 106: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 107: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 108: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 109: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 110: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 111: farm.v1.Variable
-	(*NamespaceList)(nil),     // 112: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 113: farm.v1.Namespace
-	(*History)(nil),           // 114: farm.v1.History
-	(*Version)(nil),           // 115: farm.v1.Version
-	(*ListMessages)(nil),      // 116: farm.v1.ListMessages
-	(*MessageList)(nil),       // 117: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 118: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 119: farm.v1.Declaration
-	(*Job)(nil),               // 120: farm.v1.Job
-	(*JobWorker)(nil),         // 121: farm.v1.JobWorker
-	(*Straggler)(nil),         // 122: farm.v1.Straggler
-	(*JobWait)(nil),           // 123: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 124: farm.v1.RemoveJob
-	(*JobList)(nil),           // 125: farm.v1.JobList
-	(*Status)(nil),            // 126: farm.v1.Status
-	(*Retention)(nil),         // 127: farm.v1.Retention
-	(*QueueRetention)(nil),    // 128: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 129: farm.v1.Cautions
-	(*Problem)(nil),           // 130: farm.v1.Problem
-	(*LimitUsage)(nil),        // 131: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 132: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 133: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 134: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 135: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 136: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 137: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 138: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 139: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 140: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 141: farm.v1.TidyReply
-	(*Mark)(nil),              // 142: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 143: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 144: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 145: farm.v1.WatchRequest
-	(*Event)(nil),             // 146: farm.v1.Event
-	(*Output)(nil),            // 147: farm.v1.Output
-	(*Progress)(nil),          // 148: farm.v1.Progress
-	(*FromWorker)(nil),        // 149: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 150: farm.v1.WavePiece
-	(*DraftName)(nil),         // 151: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 152: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 153: farm.v1.CheckpointReply
-	(*Use)(nil),               // 154: farm.v1.Use
-	(*SlotShortage)(nil),      // 155: farm.v1.SlotShortage
-	(*Slots)(nil),             // 156: farm.v1.Slots
-	(*Hello)(nil),             // 157: farm.v1.Hello
-	(*Resources)(nil),         // 158: farm.v1.Resources
-	(*Usage)(nil),             // 159: farm.v1.Usage
-	(*LocateRequest)(nil),     // 160: farm.v1.LocateRequest
-	(*Location)(nil),          // 161: farm.v1.Location
-	(*Piece)(nil),             // 162: farm.v1.Piece
-	(*AttemptRef)(nil),        // 163: farm.v1.AttemptRef
-	(*Complete)(nil),          // 164: farm.v1.Complete
-	(*Condition)(nil),         // 165: farm.v1.Condition
-	(*Item)(nil),              // 166: farm.v1.Item
-	(*Manifest)(nil),          // 167: farm.v1.Manifest
-	(*Attachments)(nil),       // 168: farm.v1.Attachments
-	(*Executable)(nil),        // 169: farm.v1.Executable
-	(*OfferParts)(nil),        // 170: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 171: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 172: farm.v1.PutParts
-	(*PartsKept)(nil),         // 173: farm.v1.PartsKept
-	(*GetParts)(nil),          // 174: farm.v1.GetParts
-	(*PartsFound)(nil),        // 175: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 176: farm.v1.ToWorker
-	(*Instruction)(nil),       // 177: farm.v1.Instruction
-	(*Welcome)(nil),           // 178: farm.v1.Welcome
-	(*Assign)(nil),            // 179: farm.v1.Assign
-	(*Feed)(nil),              // 180: farm.v1.Feed
-	(*ProductRange)(nil),      // 181: farm.v1.ProductRange
-	(*ProductRequest)(nil),    // 182: farm.v1.ProductRequest
-	(*ProductReply)(nil),      // 183: farm.v1.ProductReply
-	(*StepPlace)(nil),         // 184: farm.v1.StepPlace
-	(*Dependency)(nil),        // 185: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 186: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 187: farm.v1.TimerChange
-	(*Misfit)(nil),            // 188: farm.v1.Misfit
-	(*Load)(nil),              // 189: farm.v1.Load
-	(*Shared)(nil),            // 190: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 191: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 192: farm.v1.Stamp
-	(*Access)(nil),            // 193: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 194: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 195: farm.v1.Commit
-	(*ReadVariables)(nil),     // 196: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 197: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 198: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 199: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 200: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 201: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 202: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 203: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 204: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 205: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 206: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 207: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 208: farm.v1.TrustReply
-	(*Security)(nil),          // 209: farm.v1.Security
-	(*Token)(nil),             // 210: farm.v1.Token
-	(*CreateToken)(nil),       // 211: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 212: farm.v1.ListTokens
-	(*TokenList)(nil),         // 213: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 214: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 215: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 216: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 217: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 218: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 219: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 220: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 221: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 222: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 223: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 224: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 225: farm.v1.BackupData
-	(*OpenStep)(nil),          // 226: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 227: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 228: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 229: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 230: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 231: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 232: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 233: farm.v1.ListLoops
-	(*Step)(nil),              // 234: farm.v1.Step
-	(*LoopList)(nil),          // 235: farm.v1.LoopList
-	nil,                       // 236: farm.v1.Work.ArgsEntry
-	nil,                       // 237: farm.v1.Work.FilesEntry
-	nil,                       // 238: farm.v1.Submit.ResourcesEntry
-	nil,                       // 239: farm.v1.JobSpec.FilesEntry
-	nil,                       // 240: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 241: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 242: farm.v1.Overview.TasksEntry
-	nil,                       // 243: farm.v1.TaskWork.FilesEntry
-	nil,                       // 244: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 245: farm.v1.Resources.CountedEntry
-	nil,                       // 246: farm.v1.Step.ObstaclesEntry
+	(*PreparedItem)(nil),      // 51: farm.v1.PreparedItem
+	(*DeleteKey)(nil),         // 52: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 53: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 54: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 55: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 56: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 57: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 58: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 59: farm.v1.ImportNamespace
+	(*RestoredTimer)(nil),     // 60: farm.v1.RestoredTimer
+	(*CheckCode)(nil),         // 61: farm.v1.CheckCode
+	(*Findings)(nil),          // 62: farm.v1.Findings
+	(*Finding)(nil),           // 63: farm.v1.Finding
+	(*OpenJob)(nil),           // 64: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 65: farm.v1.JobSpec
+	(*JobSignature)(nil),      // 66: farm.v1.JobSignature
+	(*Here)(nil),              // 67: farm.v1.Here
+	(*FileID)(nil),            // 68: farm.v1.FileID
+	(*SealJob)(nil),           // 69: farm.v1.SealJob
+	(*GetJob)(nil),            // 70: farm.v1.GetJob
+	(*LimitJob)(nil),          // 71: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 72: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 73: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 74: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 75: farm.v1.JobLimits
+	(*Receipt)(nil),           // 76: farm.v1.Receipt
+	(*ListJobs)(nil),          // 77: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 78: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 79: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 80: farm.v1.StopWorker
+	(*Task)(nil),              // 81: farm.v1.Task
+	(*AttemptLog)(nil),        // 82: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 83: farm.v1.TaskError
+	(*Outcome)(nil),           // 84: farm.v1.Outcome
+	(*SlowStep)(nil),          // 85: farm.v1.SlowStep
+	(*InputError)(nil),        // 86: farm.v1.InputError
+	(*FailureList)(nil),       // 87: farm.v1.FailureList
+	(*Failure)(nil),           // 88: farm.v1.Failure
+	(*TaskList)(nil),          // 89: farm.v1.TaskList
+	(*InputRange)(nil),        // 90: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 91: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 92: farm.v1.GetActivity
+	(*Activity)(nil),          // 93: farm.v1.Activity
+	(*CountCalls)(nil),        // 94: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 95: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 96: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 97: farm.v1.GetOverview
+	(*Overview)(nil),          // 98: farm.v1.Overview
+	(*QueueActivity)(nil),     // 99: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 100: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 101: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 102: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 103: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 104: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 105: farm.v1.GetWork
+	(*TaskWork)(nil),          // 106: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 107: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 108: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 109: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 110: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 111: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 112: farm.v1.Variable
+	(*NamespaceList)(nil),     // 113: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 114: farm.v1.Namespace
+	(*History)(nil),           // 115: farm.v1.History
+	(*Version)(nil),           // 116: farm.v1.Version
+	(*ListMessages)(nil),      // 117: farm.v1.ListMessages
+	(*MessageList)(nil),       // 118: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 119: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 120: farm.v1.Declaration
+	(*Job)(nil),               // 121: farm.v1.Job
+	(*JobWorker)(nil),         // 122: farm.v1.JobWorker
+	(*Straggler)(nil),         // 123: farm.v1.Straggler
+	(*JobWait)(nil),           // 124: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 125: farm.v1.RemoveJob
+	(*JobList)(nil),           // 126: farm.v1.JobList
+	(*Status)(nil),            // 127: farm.v1.Status
+	(*Retention)(nil),         // 128: farm.v1.Retention
+	(*QueueRetention)(nil),    // 129: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 130: farm.v1.Cautions
+	(*Problem)(nil),           // 131: farm.v1.Problem
+	(*LimitUsage)(nil),        // 132: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 133: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 134: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 135: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 136: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 137: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 138: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 139: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 140: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 141: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 142: farm.v1.TidyReply
+	(*Mark)(nil),              // 143: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 144: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 145: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 146: farm.v1.WatchRequest
+	(*Event)(nil),             // 147: farm.v1.Event
+	(*Output)(nil),            // 148: farm.v1.Output
+	(*Progress)(nil),          // 149: farm.v1.Progress
+	(*FromWorker)(nil),        // 150: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 151: farm.v1.WavePiece
+	(*DraftName)(nil),         // 152: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 153: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 154: farm.v1.CheckpointReply
+	(*Use)(nil),               // 155: farm.v1.Use
+	(*SlotShortage)(nil),      // 156: farm.v1.SlotShortage
+	(*Slots)(nil),             // 157: farm.v1.Slots
+	(*Hello)(nil),             // 158: farm.v1.Hello
+	(*Resources)(nil),         // 159: farm.v1.Resources
+	(*Usage)(nil),             // 160: farm.v1.Usage
+	(*LocateRequest)(nil),     // 161: farm.v1.LocateRequest
+	(*Location)(nil),          // 162: farm.v1.Location
+	(*Piece)(nil),             // 163: farm.v1.Piece
+	(*AttemptRef)(nil),        // 164: farm.v1.AttemptRef
+	(*Complete)(nil),          // 165: farm.v1.Complete
+	(*Condition)(nil),         // 166: farm.v1.Condition
+	(*Item)(nil),              // 167: farm.v1.Item
+	(*Manifest)(nil),          // 168: farm.v1.Manifest
+	(*Attachments)(nil),       // 169: farm.v1.Attachments
+	(*Executable)(nil),        // 170: farm.v1.Executable
+	(*OfferParts)(nil),        // 171: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 172: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 173: farm.v1.PutParts
+	(*PartsKept)(nil),         // 174: farm.v1.PartsKept
+	(*GetParts)(nil),          // 175: farm.v1.GetParts
+	(*PartsFound)(nil),        // 176: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 177: farm.v1.ToWorker
+	(*Instruction)(nil),       // 178: farm.v1.Instruction
+	(*Welcome)(nil),           // 179: farm.v1.Welcome
+	(*Assign)(nil),            // 180: farm.v1.Assign
+	(*Feed)(nil),              // 181: farm.v1.Feed
+	(*ProductRange)(nil),      // 182: farm.v1.ProductRange
+	(*ProductRequest)(nil),    // 183: farm.v1.ProductRequest
+	(*ProductReply)(nil),      // 184: farm.v1.ProductReply
+	(*StepPlace)(nil),         // 185: farm.v1.StepPlace
+	(*Dependency)(nil),        // 186: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 187: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 188: farm.v1.TimerChange
+	(*Misfit)(nil),            // 189: farm.v1.Misfit
+	(*Load)(nil),              // 190: farm.v1.Load
+	(*Shared)(nil),            // 191: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 192: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 193: farm.v1.Stamp
+	(*Access)(nil),            // 194: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 195: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 196: farm.v1.Commit
+	(*ReadVariables)(nil),     // 197: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 198: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 199: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 200: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 201: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 202: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 203: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 204: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 205: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 206: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 207: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 208: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 209: farm.v1.TrustReply
+	(*Security)(nil),          // 210: farm.v1.Security
+	(*Token)(nil),             // 211: farm.v1.Token
+	(*CreateToken)(nil),       // 212: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 213: farm.v1.ListTokens
+	(*TokenList)(nil),         // 214: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 215: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 216: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 217: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 218: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 219: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 220: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 221: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 222: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 223: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 224: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 225: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 226: farm.v1.BackupData
+	(*OpenStep)(nil),          // 227: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 228: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 229: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 230: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 231: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 232: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 233: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 234: farm.v1.ListLoops
+	(*Step)(nil),              // 235: farm.v1.Step
+	(*LoopList)(nil),          // 236: farm.v1.LoopList
+	nil,                       // 237: farm.v1.Work.ArgsEntry
+	nil,                       // 238: farm.v1.Work.FilesEntry
+	nil,                       // 239: farm.v1.Submit.ResourcesEntry
+	nil,                       // 240: farm.v1.JobSpec.FilesEntry
+	nil,                       // 241: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 242: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 243: farm.v1.Overview.TasksEntry
+	nil,                       // 244: farm.v1.TaskWork.FilesEntry
+	nil,                       // 245: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 246: farm.v1.Resources.CountedEntry
+	nil,                       // 247: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -24277,45 +24451,45 @@ var file_farm_proto_depIdxs = []int32{
 	44,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	47,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	48,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	90,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	96,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	101, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	104, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	106, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	91,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	93,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	91,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	97,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	102, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	105, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	107, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	92,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	94,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
 	46,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
 	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	110, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	116, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	226, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	227, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	228, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	233, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	111, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	117, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	227, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	228, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	229, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	234, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	51,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	52,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	53,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	54,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	55,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	56,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	57,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	58,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	196, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	195, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	60,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	63,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	68,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	69,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	71,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	70,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	124, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	75,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	76,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	72,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	73,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	77,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	52,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	53,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	54,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	55,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	56,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	57,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	58,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	59,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	197, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	196, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	61,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	64,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	69,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	70,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	72,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	71,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	125, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	76,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	77,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	73,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	74,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	78,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	37,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	38,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	16,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -24330,68 +24504,68 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
 	34,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
 	35,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	78,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	79,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	79,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	80,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	211, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	212, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	214, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	216, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	215, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	217, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	220, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	221, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	222, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	223, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	132, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	133, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	212, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	213, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	215, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	217, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	216, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	218, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	221, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	222, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	223, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	224, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	133, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	134, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	80,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	88,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	97,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	102, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	105, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	107, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	92,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	94,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	117, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	234, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	235, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	111, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	197, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	112, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	113, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	114, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
-	61,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	120, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	125, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	86,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	75,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	126, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	81,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	89,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	98,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	103, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	106, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	108, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	93,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	95,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	118, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	235, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	236, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	112, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	198, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	113, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	114, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	115, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	62,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	121, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	126, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	87,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	76,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	127, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
 	40,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	21,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	22,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	27,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
 	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	143, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	144, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	209, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	213, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	218, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	210, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	214, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	219, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
 	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
-	236, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	237, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	237, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	89,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	238, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	90,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
 	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
 	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	238, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	168, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	239, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	169, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
 	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	10,  // 124: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -24410,256 +24584,258 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 137: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	39,  // 138: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	42,  // 139: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	167, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	166, // 141: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	59,  // 142: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	167, // 143: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
-	15,  // 144: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	62,  // 145: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	64,  // 146: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	239, // 147: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	168, // 148: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	240, // 149: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	66,  // 150: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	2,   // 151: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
-	65,  // 152: farm.v1.JobSpec.signature:type_name -> farm.v1.JobSignature
-	67,  // 153: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	67,  // 154: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	82,  // 155: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	129, // 156: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	85,  // 157: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	85,  // 158: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	167, // 159: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	167, // 160: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	148, // 161: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	81,  // 162: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	15,  // 163: farm.v1.Task.options:type_name -> farm.v1.Submit
-	167, // 164: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	241, // 165: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	13,  // 166: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	14,  // 167: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	84,  // 168: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	82,  // 169: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	159, // 170: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	82,  // 171: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	85,  // 172: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	85,  // 173: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	167, // 174: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	14,  // 175: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	84,  // 176: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	82,  // 177: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	87,  // 178: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	82,  // 179: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	80,  // 180: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	89,  // 181: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	48,  // 182: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	80,  // 183: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	80,  // 184: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	80,  // 185: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	80,  // 186: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	95,  // 187: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	242, // 188: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	98,  // 189: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	99,  // 190: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	99,  // 191: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	99,  // 192: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	99,  // 193: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	99,  // 194: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	100, // 195: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	99,  // 196: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	122, // 197: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	103, // 198: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	159, // 199: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	12,  // 200: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	243, // 201: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	168, // 202: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	108, // 203: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	109, // 204: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	167, // 205: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	113, // 206: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	118, // 207: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	119, // 208: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	166, // 209: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	115, // 210: farm.v1.History.versions:type_name -> farm.v1.Version
-	80,  // 211: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	244, // 212: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	80,  // 213: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	64,  // 214: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	74,  // 215: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	123, // 216: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	122, // 217: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	121, // 218: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	120, // 219: farm.v1.Job.stages:type_name -> farm.v1.Job
-	65,  // 220: farm.v1.Job.signature:type_name -> farm.v1.JobSignature
-	120, // 221: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	134, // 222: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	143, // 223: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	41,  // 224: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	209, // 225: farm.v1.Status.security:type_name -> farm.v1.Security
-	130, // 226: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	127, // 227: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	128, // 228: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	142, // 229: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	199, // 230: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	131, // 231: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	135, // 232: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	158, // 233: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	158, // 234: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	144, // 235: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	147, // 236: farm.v1.Event.output:type_name -> farm.v1.Output
-	148, // 237: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	80,  // 238: farm.v1.Event.task:type_name -> farm.v1.Task
-	157, // 239: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	164, // 240: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	163, // 241: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	163, // 242: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	147, // 243: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	148, // 244: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	156, // 245: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	152, // 246: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	154, // 247: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	151, // 248: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	150, // 249: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	182, // 250: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
-	167, // 251: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 252: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	167, // 253: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	155, // 254: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	163, // 255: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	163, // 256: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	158, // 257: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	245, // 258: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 259: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	166, // 260: farm.v1.Complete.put:type_name -> farm.v1.Item
-	83,  // 261: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 262: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	187, // 263: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	188, // 264: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	193, // 265: farm.v1.Complete.access:type_name -> farm.v1.Access
-	165, // 266: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	167, // 267: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	159, // 268: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	167, // 269: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	167, // 270: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	169, // 271: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	167, // 272: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	167, // 273: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	167, // 274: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	167, // 275: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	167, // 276: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 277: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 278: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 279: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	177, // 280: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	178, // 281: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	179, // 282: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	163, // 283: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	163, // 284: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	163, // 285: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	163, // 286: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	153, // 287: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	178, // 288: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	151, // 289: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	150, // 290: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	183, // 291: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
-	64,  // 292: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	189, // 293: farm.v1.Assign.load:type_name -> farm.v1.Load
-	190, // 294: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	167, // 295: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	185, // 296: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	186, // 297: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	158, // 298: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	168, // 299: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	184, // 300: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	180, // 301: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
-	181, // 302: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
-	82,  // 303: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
-	83,  // 304: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
-	167, // 305: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
-	167, // 306: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
-	181, // 307: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
-	167, // 308: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	166, // 309: farm.v1.Load.items:type_name -> farm.v1.Item
-	191, // 310: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	163, // 311: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	192, // 312: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	166, // 313: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	192, // 314: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	194, // 315: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 316: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	166, // 317: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	193, // 318: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 319: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	192, // 320: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	192, // 321: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	198, // 322: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	111, // 323: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 324: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	199, // 325: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	199, // 326: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 327: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 328: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	210, // 329: farm.v1.Security.token:type_name -> farm.v1.Token
-	210, // 330: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	210, // 331: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	219, // 332: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 333: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 334: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	229, // 335: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	231, // 336: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	232, // 337: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	167, // 338: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	231, // 339: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	230, // 340: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	246, // 341: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	80,  // 342: farm.v1.Step.failed:type_name -> farm.v1.Task
-	234, // 343: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	234, // 344: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 345: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 346: farm.v1.Farm.One:input_type -> farm.v1.Call
-	145, // 347: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	224, // 348: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	149, // 349: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	160, // 350: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	162, // 351: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	170, // 352: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	172, // 353: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	174, // 354: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	136, // 355: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	174, // 356: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	138, // 357: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	140, // 358: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	200, // 359: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	201, // 360: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	205, // 361: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	202, // 362: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	203, // 363: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	207, // 364: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 365: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 366: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	146, // 367: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	225, // 368: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	176, // 369: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	161, // 370: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	162, // 371: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	171, // 372: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	173, // 373: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	175, // 374: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	137, // 375: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	175, // 376: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	139, // 377: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	141, // 378: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	134, // 379: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	206, // 380: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	206, // 381: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	206, // 382: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	204, // 383: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	208, // 384: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	365, // [365:385] is the sub-list for method output_type
-	345, // [345:365] is the sub-list for method input_type
-	345, // [345:345] is the sub-list for extension type_name
-	345, // [345:345] is the sub-list for extension extendee
-	0,   // [0:345] is the sub-list for field type_name
+	168, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	51,  // 141: farm.v1.SetKey.prepared:type_name -> farm.v1.PreparedItem
+	168, // 142: farm.v1.PreparedItem.item:type_name -> farm.v1.Manifest
+	167, // 143: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	60,  // 144: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	168, // 145: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
+	15,  // 146: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	63,  // 147: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	65,  // 148: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	240, // 149: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	169, // 150: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	241, // 151: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	67,  // 152: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	2,   // 153: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
+	66,  // 154: farm.v1.JobSpec.signature:type_name -> farm.v1.JobSignature
+	68,  // 155: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	68,  // 156: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	83,  // 157: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	130, // 158: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	86,  // 159: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	86,  // 160: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	168, // 161: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	168, // 162: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	149, // 163: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	82,  // 164: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	15,  // 165: farm.v1.Task.options:type_name -> farm.v1.Submit
+	168, // 166: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	242, // 167: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	13,  // 168: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	14,  // 169: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	85,  // 170: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	83,  // 171: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	160, // 172: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	83,  // 173: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	86,  // 174: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	86,  // 175: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	168, // 176: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	14,  // 177: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	85,  // 178: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	83,  // 179: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	88,  // 180: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	83,  // 181: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	81,  // 182: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	90,  // 183: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	48,  // 184: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	81,  // 185: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	81,  // 186: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	81,  // 187: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	81,  // 188: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	96,  // 189: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	243, // 190: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	99,  // 191: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	100, // 192: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	100, // 193: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	100, // 194: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	100, // 195: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	100, // 196: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	101, // 197: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	100, // 198: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	123, // 199: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	104, // 200: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	160, // 201: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	12,  // 202: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	244, // 203: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	169, // 204: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	109, // 205: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	110, // 206: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	168, // 207: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	114, // 208: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	119, // 209: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	120, // 210: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	167, // 211: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	116, // 212: farm.v1.History.versions:type_name -> farm.v1.Version
+	81,  // 213: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	245, // 214: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	81,  // 215: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	65,  // 216: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	75,  // 217: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	124, // 218: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	123, // 219: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	122, // 220: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	121, // 221: farm.v1.Job.stages:type_name -> farm.v1.Job
+	66,  // 222: farm.v1.Job.signature:type_name -> farm.v1.JobSignature
+	121, // 223: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	135, // 224: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	144, // 225: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	41,  // 226: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	210, // 227: farm.v1.Status.security:type_name -> farm.v1.Security
+	131, // 228: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	128, // 229: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	129, // 230: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	143, // 231: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	200, // 232: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	132, // 233: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	136, // 234: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	159, // 235: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	159, // 236: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	145, // 237: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	148, // 238: farm.v1.Event.output:type_name -> farm.v1.Output
+	149, // 239: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	81,  // 240: farm.v1.Event.task:type_name -> farm.v1.Task
+	158, // 241: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	165, // 242: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	164, // 243: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	164, // 244: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	148, // 245: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	149, // 246: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	157, // 247: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	153, // 248: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	155, // 249: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	152, // 250: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	151, // 251: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	183, // 252: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
+	168, // 253: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 254: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	168, // 255: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	156, // 256: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	164, // 257: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	164, // 258: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	159, // 259: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	246, // 260: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 261: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	167, // 262: farm.v1.Complete.put:type_name -> farm.v1.Item
+	84,  // 263: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 264: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	188, // 265: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	189, // 266: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	194, // 267: farm.v1.Complete.access:type_name -> farm.v1.Access
+	166, // 268: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	168, // 269: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	160, // 270: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	168, // 271: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	168, // 272: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	170, // 273: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	168, // 274: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	168, // 275: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	168, // 276: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	168, // 277: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	168, // 278: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 279: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 280: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 281: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	178, // 282: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	179, // 283: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	180, // 284: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	164, // 285: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	164, // 286: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	164, // 287: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	164, // 288: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	154, // 289: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	179, // 290: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	152, // 291: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	151, // 292: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	184, // 293: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
+	65,  // 294: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	190, // 295: farm.v1.Assign.load:type_name -> farm.v1.Load
+	191, // 296: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	168, // 297: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	186, // 298: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	187, // 299: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	159, // 300: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	169, // 301: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	185, // 302: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	181, // 303: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
+	182, // 304: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	83,  // 305: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	84,  // 306: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	168, // 307: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	168, // 308: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	182, // 309: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	168, // 310: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	167, // 311: farm.v1.Load.items:type_name -> farm.v1.Item
+	192, // 312: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	164, // 313: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	193, // 314: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	167, // 315: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	193, // 316: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	195, // 317: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 318: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	167, // 319: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	194, // 320: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 321: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	193, // 322: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	193, // 323: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	199, // 324: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	112, // 325: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 326: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	200, // 327: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	200, // 328: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 329: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 330: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	211, // 331: farm.v1.Security.token:type_name -> farm.v1.Token
+	211, // 332: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	211, // 333: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	220, // 334: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 335: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 336: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	230, // 337: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	232, // 338: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	233, // 339: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	168, // 340: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	232, // 341: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	231, // 342: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	247, // 343: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	81,  // 344: farm.v1.Step.failed:type_name -> farm.v1.Task
+	235, // 345: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	235, // 346: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 347: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 348: farm.v1.Farm.One:input_type -> farm.v1.Call
+	146, // 349: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	225, // 350: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	150, // 351: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	161, // 352: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	163, // 353: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	171, // 354: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	173, // 355: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	175, // 356: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	137, // 357: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	175, // 358: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	139, // 359: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	141, // 360: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	201, // 361: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	202, // 362: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	206, // 363: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	203, // 364: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	204, // 365: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	208, // 366: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 367: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 368: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	147, // 369: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	226, // 370: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	177, // 371: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	162, // 372: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	163, // 373: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	172, // 374: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	174, // 375: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	176, // 376: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	138, // 377: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	176, // 378: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	140, // 379: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	142, // 380: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	135, // 381: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	207, // 382: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	207, // 383: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	207, // 384: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	205, // 385: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	209, // 386: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	367, // [367:387] is the sub-list for method output_type
+	347, // [347:367] is the sub-list for method input_type
+	347, // [347:347] is the sub-list for extension type_name
+	347, // [347:347] is the sub-list for extension extendee
+	0,   // [0:347] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -24778,16 +24954,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[32].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[35].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[60].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[64].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[114].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[140].OneofWrappers = []any{
+	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[65].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[115].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[141].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[171].OneofWrappers = []any{
+	file_farm_proto_msgTypes[172].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -24803,14 +24979,14 @@ func file_farm_proto_init() {
 		(*Instruction_Piece)(nil),
 		(*Instruction_Products)(nil),
 	}
-	file_farm_proto_msgTypes[194].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[195].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   241,
+			NumMessages:   242,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
