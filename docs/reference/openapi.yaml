@@ -378,7 +378,7 @@ components:
         spawned: {type: integer, format: int64, description: "number of these tasks that other tasks submitted"}
         by: {type: string, description: "token that opened the job"}
         succeeded: {type: integer, format: int64, description: "number of successful tasks"}
-        failed: {type: integer, format: int64, description: "number of failed and cancelled tasks"}
+        failed: {type: integer, format: int64, description: "number of failed and cancelled tasks, without the skipped ones"}
         folds: {type: integer, format: int64, description: "number of tasks that fold results"}
         folded: {type: integer, format: int64, description: "number of successful ones"}
         fold_failed: {type: integer, format: int64, description: "number of failed ones"}
@@ -421,6 +421,12 @@ components:
         second_attempts: {type: integer, format: int64, description: "number of second attempts that its slow inputs have got (--speculate)"}
         second_attempts_won: {type: integer, format: int64, description: "number of these that have succeeded before the first attempt"}
         extra_seconds: {type: number, description: "time for which inputs have had two attempts, all added up"}
+        from: {type: array, items: {type: string}, description: "jobs of which each input gets its own result (--from)"}
+        from_all: {type: array, items: {type: string}, description: "jobs of which each input gets all results (--from-all)"}
+        after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
+        skipped: {type: integer, format: int64, description: "number of inputs that have not run, because an earlier job lacks a result"}
+        skipped_tasks: {type: integer, format: int64, description: "number of tasks that have skipped inputs and no failed one"}
+        stages: {type: array, items: {allOf: [{$ref: "#/components/schemas/Stage"}]}, description: "all jobs of its pipeline, each after its earlier jobs; only in job show and job retry"}
     JobList:
       type: object
       required: [jobs]
@@ -455,6 +461,8 @@ components:
         keep_files: {type: boolean, description: "whether farm keeps the files that the command creates. Without this member it keeps them within half of its space for files"}
         keep_failed_files: {type: boolean, description: "like keep_files, but also for failed runs"}
         reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work"}
+        from: {type: array, items: {type: string}, description: "earlier jobs, instead of inputs: each of their inputs runs as soon as it has succeeded there, with its results and files. The field after names jobs that only have to succeed first"}
+        from_all: {type: array, items: {type: string}, description: "earlier jobs that must succeed first, and whose results and files each run gets together"}
         speculate: {type: boolean, description: "whether a slow input gets a second attempt on an idle worker, as with --speculate"}
         fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
         fold_call: {type: string, description: "function of the fold"}
@@ -477,6 +485,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
         keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
     JobWait:
       type: object
@@ -562,7 +571,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
         after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
@@ -644,6 +653,23 @@ components:
         bytes: {type: integer, format: int64, description: "its encoded size"}
         cause: {type: string, description: "a word for programs, such as arrived, moved, process or new; later releases can add causes"}
         text: {type: string, description: "the same as a sentence for people"}
+    Stage:
+      type: object
+      required: [id, state, inputs, done, reused, skipped, failed, cancelled, running]
+      properties:
+        id: {type: string, description: "ID of the job"}
+        state: {type: string, description: "state of the job"}
+        from: {type: array, items: {type: string}, description: "jobs of which each input gets its own result (--from)"}
+        from_all: {type: array, items: {type: string}, description: "jobs of which each input gets all results (--from-all)"}
+        after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
+        inputs: {type: integer, format: int64, description: "number of inputs"}
+        done: {type: integer, format: int64, description: "number of inputs with a result"}
+        reused: {type: integer, format: int64, description: "number of those that --reuse has taken from earlier tasks"}
+        skipped: {type: integer, format: int64, description: "number of inputs that have not run, because an earlier job lacks a result"}
+        failed: {type: integer, format: int64, description: "number of failed tasks, with those of the fold, and without skipped and cancelled ones"}
+        cancelled: {type: integer, format: int64, description: "number of cancelled tasks"}
+        running: {type: integer, format: int64, description: "number of its tasks that workers have"}
+        waiting: {allOf: [{$ref: "#/components/schemas/JobWait"}], description: "what it waits for"}
     StartedJob:
       type: object
       required: [id, state, total, succeeded, failed, created]
@@ -654,7 +680,7 @@ components:
         spawned: {type: integer, format: int64, description: "number of these tasks that other tasks submitted"}
         by: {type: string, description: "token that opened the job"}
         succeeded: {type: integer, format: int64, description: "number of successful tasks"}
-        failed: {type: integer, format: int64, description: "number of failed and cancelled tasks"}
+        failed: {type: integer, format: int64, description: "number of failed and cancelled tasks, without the skipped ones"}
         folds: {type: integer, format: int64, description: "number of tasks that fold results"}
         folded: {type: integer, format: int64, description: "number of successful ones"}
         fold_failed: {type: integer, format: int64, description: "number of failed ones"}
@@ -697,6 +723,12 @@ components:
         second_attempts: {type: integer, format: int64, description: "number of second attempts that its slow inputs have got (--speculate)"}
         second_attempts_won: {type: integer, format: int64, description: "number of these that have succeeded before the first attempt"}
         extra_seconds: {type: number, description: "time for which inputs have had two attempts, all added up"}
+        from: {type: array, items: {type: string}, description: "jobs of which each input gets its own result (--from)"}
+        from_all: {type: array, items: {type: string}, description: "jobs of which each input gets all results (--from-all)"}
+        after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
+        skipped: {type: integer, format: int64, description: "number of inputs that have not run, because an earlier job lacks a result"}
+        skipped_tasks: {type: integer, format: int64, description: "number of tasks that have skipped inputs and no failed one"}
+        stages: {type: array, items: {allOf: [{$ref: "#/components/schemas/Stage"}]}, description: "all jobs of its pipeline, each after its earlier jobs; only in job show and job retry"}
         warnings: {type: array, items: {allOf: [{$ref: "#/components/schemas/Warning"}]}, description: "doubts about the code, the inputs or the results of the job, which has started nevertheless"}
     Straggler:
       type: object
@@ -739,7 +771,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
         after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
@@ -803,7 +835,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
         after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
