@@ -21,7 +21,7 @@ import (
 func onFakeCluster(t *testing.T, test func(x teller)) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)
-		test(teller{c.admin, t, t.Context(), c})
+		test(teller{Client: c.admin, t: t, ctx: t.Context(), cluster: c})
 	})
 }
 
@@ -180,7 +180,8 @@ func TestScanLosesItsLeader(t *testing.T) {
 		x.openAccounts("a{1..120}")
 		scan := func(pages, delivers bool) (sum, runs int, err error) {
 			err = x.selected("a*").Scan(x.ctx, tasks.ScanOptions{Variables: coinsAndFillers, Pages: pages}, func(s *tasks.Scan) (err error) {
-				if runs++; delivers {
+				runs++
+				if delivers {
 					s.NoRestart()
 				}
 				sum, err = sumOfCoins(x.ctx, s, func(position int) {

@@ -191,7 +191,8 @@ func (x *Product) hashAfter(sum chunk.Hash) chunk.Hash {
 	for _, form := range o.Forms(x.Index) {
 		b = wire.AppendBytes(b, form)
 	}
-	if b = wire.AppendBool(b, t.LargeResult != nil); t.LargeResult != nil {
+	b = wire.AppendBool(b, t.LargeResult != nil)
+	if t.LargeResult != nil {
 		b = wire.AppendUint(t.LargeResult.AppendTo(b), uint64(x.Index))
 	}
 	if files := t.OutputFiles(); files != nil {

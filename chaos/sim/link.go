@@ -144,7 +144,7 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		if ok {
 			n.uploadChunks(c)
 		}
-		if ok && (c.Yield != nil || n.w.plan.pipelines && apiconv.MayDivide(c)) {
+		if ok && (c.Yield != nil || (n.w.plan.pipelines && apiconv.MayDivide(c))) {
 			n.machine.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 		}
 		n.propose(cmd, func(r scheduler.Result, err error) {

@@ -113,7 +113,7 @@ func (c *checker) newestFirst() []*expectedStage {
 
 // mayLackTasks reports whether the expiry of tasks can prevent the success of a job.
 func (x *expectedStage) mayLackTasks() bool {
-	return x.isOverdue || !x.succeeded && slices.ContainsFunc(x.earlier, (*expectedStage).mayLackTasks)
+	return x.isOverdue || (!x.succeeded && slices.ContainsFunc(x.earlier, (*expectedStage).mayLackTasks))
 }
 
 func (c *checker) followStageCommand(cmd scheduler.Command) {
@@ -243,8 +243,8 @@ func (c *checker) checkResult(x *expectedStage, position uint64, result string) 
 		c.w.fail("stage", "input %d of job %s has the result %s, but a plain loop gives %s", position, x.ID, result, x.want[position])
 	}
 	for i, earlier := range x.earlier {
-		permits := earlier.succeeded || x.uses[i] == scheduler.FromEach && earlier.ends[position] == hasResult
-		if !permits {
+		hasProduct := x.uses[i] == scheduler.FromEach && earlier.ends[position] == hasResult
+		if !earlier.succeeded && !hasProduct {
 			c.w.fail("stage", "input %d of job %s has a result before job %s permits it", position, x.ID, earlier.ID)
 		}
 	}
@@ -277,7 +277,8 @@ func (c *checker) stageEnded(j *scheduler.Job) {
 	if x.succeeded && len(x.earlier) > 0 {
 		c.w.stats.stages++
 	}
-	if v.Done != count[hasResult] || v.Skipped != count[wasSkipped] || x.succeeded && v.Done != x.inputs {
+	succeedsWithGaps := x.succeeded && v.Done != x.inputs
+	if v.Done != count[hasResult] || v.Skipped != count[wasSkipped] || succeedsWithGaps {
 		c.w.fail("stage", "job %s has %d inputs, %d results and %d skipped inputs, but ends as %v", x.ID, x.inputs, count[hasResult], count[wasSkipped], v)
 	}
 }
@@ -320,7 +321,7 @@ func (c *checker) checkRetried(retried *expectedStage) {
 	for _, x := range c.keptStages() {
 		givenUp := x.hasOrFollows(func(e *expectedStage) bool { return e.wasGivenUp })
 		follows := x.hasOrFollows(func(e *expectedStage) bool { return e == retried })
-		mustSucceed := x == retried || follows && !givenUp
+		mustSucceed := x == retried || (follows && !givenUp)
 		if mustSucceed && !x.succeeded && !x.mayLackTasks() {
 			c.w.fail("stage", "all causes are gone, but after a retry of job %s, job %s is %v", retried.ID, x.ID, apiconv.Job(c.state.Job(x.ID)))
 		}

@@ -163,7 +163,8 @@ func (w *world) askOnce(cmd scheduler.Command, then func(answered bool)) {
 // openStage opens a job as soon as its earlier jobs have all their inputs. The user gives up after some tries.
 func (w *world) openStage(e *Event, tries int) {
 	const mostTries = 40
-	if x := w.checker.stage(e.ID); x != nil && x.Key == e.Key || tries == mostTries {
+	x := w.checker.stage(e.ID)
+	if isOpened := x != nil && x.Key == e.Key; isOpened || tries == mostTries {
 		w.openCalls--
 		w.continueStage(e.ID)
 		return
@@ -185,7 +186,7 @@ func (w *world) continueStage(id string) {
 		w.pipelines.submitting = map[string]bool{}
 	}
 	x, j := w.checker.stage(id), w.checker.state.Job(id)
-	if x == nil || !j.LacksEnd() || j.Sealed && !w.healthy {
+	if x == nil || !j.LacksEnd() || (j.Sealed && !w.healthy) {
 		return
 	}
 	w.pipelines.submitting[id] = true

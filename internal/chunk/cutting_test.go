@@ -20,7 +20,7 @@ func TestLongChunksHaveTheirSizes(t *testing.T) {
 			if i == 0 {
 				least, most = 64<<10, 96<<10
 			}
-			if len(b) > most || len(b) < least && i < len(chunks)-1 {
+			if len(b) > most || (len(b) < least && i < len(chunks)-1) {
 				t.Errorf("%s: chunk %d has %d bytes", name, i, len(b))
 			}
 		}

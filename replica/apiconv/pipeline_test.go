@@ -264,7 +264,8 @@ func (w *pipelineWorld) retry(name string, between func()) {
 		for over := false; !over; {
 			var steps []*scheduler.Replace
 			var refusal *api.Error
-			if steps, over, refusal = retry.NextSteps(w.state); refusal != nil {
+			steps, over, refusal = retry.NextSteps(w.state)
+			if refusal != nil {
 				w.Fatal(refusal)
 			}
 			for _, c := range steps {

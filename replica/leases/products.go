@@ -3,6 +3,8 @@ package leases
 import (
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
@@ -116,7 +118,8 @@ type readTask struct {
 // isFull reports whether the page ends before a product of a task.
 func (p *page) isFull(t *scheduler.TaskRecord) bool {
 	isRead := t == p.batch.task || t == p.single.task
-	return p.left.bytes <= 0 || !isRead && (p.left.tasks <= 0 || p.left.read <= 0)
+	mayReadMore := p.left.tasks > 0 && p.left.read > 0
+	return p.left.bytes <= 0 || (!isRead && !mayReadMore)
 }
 
 // rangeBytes estimates the size of a range without its results, manifests and texts.
@@ -161,7 +164,7 @@ func (p *page) begin(x scheduler.Product, o *api.Outcome) {
 }
 
 func (p *page) addError(e *api.TaskError) {
-	if n := len(p.ranges); n > 0 && p.last == nil && p.ranges[n-1].Error.Message == e.Message {
+	if n := len(p.ranges); n > 0 && p.last == nil && proto.Equal(p.ranges[n-1].Error, e) {
 		p.ranges[n-1].Count++
 		return
 	}

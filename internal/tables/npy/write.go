@@ -92,7 +92,8 @@ func (w *Writer) place() string {
 
 // value writes a value that has depth dimensions around it.
 func (w *Writer) value(v reflect.Value, depth int) error {
-	switch v = resolved(v); {
+	v = resolved(v)
+	switch {
 	case !v.IsValid():
 		return invalid("%s is nil, and an array has no empty cells", w.place())
 	case isList(v.Kind()):

@@ -88,7 +88,8 @@ func (t *Type) Element() (_ *Type, isList bool) {
 	if t == nil {
 		return nil, true
 	}
-	switch t = t.complete(); {
+	t = t.complete()
+	switch {
 	case t.Kind == List, t.Kind == Bytes:
 		return t.Elem, true
 	case t.Kind == Any, t.takesJSON():

@@ -29,7 +29,7 @@ type Files interface {
 // the log, where many share a sync. The first chunk of a variable stays there too, because the scheduler compares its head when
 // it applies a change. No such chunk is a long one.
 func BelongsInLog(size int, beginning func() []byte) bool {
-	return size < chunk.MinBytes || size <= chunk.MaxBytes && beginsVariable(beginning())
+	return size < chunk.MinBytes || (size <= chunk.MaxBytes && beginsVariable(beginning()))
 }
 
 // beginsVariable reports whether b starts with the head of a variable.

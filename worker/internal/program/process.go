@@ -106,7 +106,8 @@ func (x *execution) start(p *process) (err error) {
 	files := []*os.File{pipes.Requests, pipes.Responses}
 	if x.method != nil {
 		var area *os.File
-		if area, p.area = newArea(); area != nil {
+		area, p.area = newArea()
+		if area != nil {
 			defer area.Close()
 			files = append(files, area)
 		}

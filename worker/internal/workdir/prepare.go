@@ -118,8 +118,8 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 		}
 	}
 	isNew := f.shared == nil
-	needsShared := c.Shared != nil && isNew || len(missing) > 0
-	needsCommon := len(c.Common) > 0 && isNew || len(missingCommon) > 0
+	needsShared := (c.Shared != nil && isNew) || len(missing) > 0
+	needsCommon := (len(c.Common) > 0 && isNew) || len(missingCommon) > 0
 	hasOwn := c.Input != nil || len(c.Inherited) > 0
 	if !needsShared && !needsCommon && !hasOwn {
 		return nil

@@ -69,7 +69,8 @@ func TestPatchedItemsHaveTheirBytes(t *testing.T) {
 		first, original := SplitItem(bytes.Clone(item), cutting), item
 		for x, step := first, 0; step < 12 && len(item) > chunk.MaxBytes; step++ {
 			patch := randomPatch(random, x)
-			if item = patch.Apply(item); len(item) == 0 {
+			item = patch.Apply(item)
+			if len(item) == 0 {
 				break
 			}
 			if random.IntN(3) == 0 {
@@ -111,10 +112,11 @@ func TestAChangeStoresLittleAfterTheFirstTouch(t *testing.T) {
 				base, patch := x, changes.Patch{edit(len(item))}
 				patch[0].Bytes = bytes.Repeat([]byte{byte(step)}, 8)
 				item = patch.Apply(item)
-				if x = base.Patch(patch, chunk.Long); isWhole {
+				x = base.Patch(patch, chunk.Long)
+				if isWhole {
 					x = base.Replace(item, chunk.Long)
 				}
-				if _, stored := newChunks(x, base); stored > limit || int(base.PatchBytes(patch))+8 < stored && !isWhole {
+				if _, stored := newChunks(x, base); stored > limit || (int(base.PatchBytes(patch))+8 < stored && !isWhole) {
 					t.Errorf("%s, whole %t, step %d: %d bytes are new, and the estimate is %d", name, isWhole, step, stored, base.PatchBytes(patch))
 				}
 			}

@@ -560,7 +560,8 @@ func (b *Builder) structObject(pl *codec.Plan, n Node) {
 	base, f := len(b.given), -1
 	for key, value := range b.JSON.members(n) {
 		name := b.JSON.textBytes(key)
-		if f = findField(fields, name, f+1); f < 0 {
+		f = findField(fields, name, f+1)
+		if f < 0 {
 			b.current = n
 			if b.Options.Strict {
 				b.fail("%s has no field %q", DescribeType(pl), Shorten(string(name)))

@@ -110,7 +110,8 @@ func (t *Document) checkContainer(i, depth int, closing byte) int {
 		if isKey && t.byteAt(i) != '"' {
 			return invalid
 		}
-		if i = t.checkValue(i, depth); i == invalid {
+		i = t.checkValue(i, depth)
+		if i == invalid {
 			return invalid
 		}
 		count++

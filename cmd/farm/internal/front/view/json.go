@@ -498,14 +498,24 @@ func maxFailures(j *tasks.Job) *int {
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	from, fromAll, after := j.Earlier()
-	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed - j.SkippedTasks, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Reused, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, maxFailures(j), j.Stopped,
-		j.Disturbed, j.OutOfOrder, j.CPUSeconds, j.PeakMemory,
-		j.DiscardedFiles, j.MoreDiscarded,
-		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, j.Folder, j.Unseen, nil,
-		j.StoredBytes, j.Running, j.Remaining().Seconds(), jobWait(j), j.LeastRetries, stragglers(j), jobWorkers(j),
-		j.SecondAttempts, j.SecondAttemptsWon, j.ExtraTime.Seconds(),
-		from, fromAll, after, j.Skipped, j.SkippedTasks, Pipeline(j.Stages()).Stages}
+	return JobJSON{
+		ID: j.ID, State: j.State, Total: j.Total, Spawned: j.Spawned, By: j.By,
+		Succeeded: j.Succeeded, Failed: j.Failed - j.SkippedTasks,
+		Folds: j.Folds, Folded: j.Folded, FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError,
+		Inputs: j.Inputs, Done: j.Done, Reused: j.Reused, Retries: j.Retries,
+		Created: Time(j.Created), Finished: Time(j.Finished), Incomplete: j.Incomplete,
+		Cancelled: j.Cancelled, FoldCancelled: j.FoldCancelled,
+		Concurrency: j.Concurrency, MaxFailures: maxFailures(j), Stopped: j.Stopped,
+		Disturbed: j.Disturbed, OutOfOrder: j.OutOfOrder, CPUSeconds: j.CPUSeconds, PeakMemory: j.PeakMemory,
+		DiscardedFiles: j.DiscardedFiles, MoreDiscarded: j.MoreDiscarded,
+		Kind: j.Kind, Call: j.Call, Command: j.Command, KeepFiles: j.KeepFiles, ProgramBytes: j.ProgramBytes, SharedBytes: j.SharedBytes,
+		Folder: j.Folder, Unseen: j.Unseen,
+		StoredBytes: j.StoredBytes, Running: j.Running, RemainingSeconds: j.Remaining().Seconds(), Waiting: jobWait(j),
+		LeastRetries: j.LeastRetries, Stragglers: stragglers(j), Workers: jobWorkers(j),
+		SecondAttempts: j.SecondAttempts, SecondAttemptsWon: j.SecondAttemptsWon, ExtraSeconds: j.ExtraTime.Seconds(),
+		From: from, FromAll: fromAll, After: after,
+		Skipped: j.Skipped, SkippedTasks: j.SkippedTasks, Stages: Pipeline(j.Stages()).Stages,
+	}
 }
 
 // IDJSON is the ID of a task.
