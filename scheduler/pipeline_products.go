@@ -104,6 +104,14 @@ func (p *Pipelines) Products(t *TaskRecord, index int, from uint64) iter.Seq[Pro
 	return p.productsOf(j, Span{First: from, Count: wanted.End() - from}, hint)
 }
 
+// firstProducer returns the task that has the first of the Products of a task, or nil.
+func (p *Pipelines) firstProducer(t *TaskRecord, index int) *TaskRecord {
+	for x := range p.Products(t, index, 0) {
+		return x.Task
+	}
+	return nil
+}
+
 // productsOf returns the products at some positions of a job. hint may be the batch that has the first one.
 func (p *Pipelines) productsOf(j *Job, wanted, hint Span) iter.Seq[Product] {
 	return func(yield func(Product) bool) {

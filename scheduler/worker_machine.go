@@ -216,11 +216,8 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 		return x != nil && !token.admits(x)
 	}
 	for i := range s.Pipelines.EarlierOf(t) {
-		for x := range s.Pipelines.Products(t, i, 0) {
-			if !token.admits(x.Task) {
-				return false
-			}
-			break // the tasks of a map have the same queue and handler
+		if x := s.Pipelines.firstProducer(t, i); x != nil && !token.admits(x) { // the tasks of a map have the same queue and handler
+			return false
 		}
 	}
 	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.timing().After, foreign)

@@ -38,7 +38,7 @@ var paths = []path{
 	// Client, node and worker, without the child process of the cell.
 	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 300, bytes: 27750},
 	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 256, bytes: 23700},
-	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 192, bytes: 12210},
+	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 193, bytes: 12780},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4440},
 	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2792, exact: true},

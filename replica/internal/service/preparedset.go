@@ -31,7 +31,7 @@ func (x *change) planPrepared() (*scheduler.Submit, error) {
 		return nil, err
 	}
 	release() // the content has no more than the first chunk of the variable, and the check reserves memory too
-	given := x.given(now, p.Types)
+	given := x.given(&now, p.Types)
 	if p.Item == nil {
 		return nil, formAnswer{given.Form(now.items, x.q.Key)}
 	}
@@ -51,7 +51,7 @@ func (x *change) planPrepared() (*scheduler.Submit, error) {
 	if err != nil {
 		return nil, x.uploadError(err)
 	}
-	return x.planGiven(now, given, m)
+	return x.planGiven(&now, given, m)
 }
 
 // uploadError returns the error of plan for an error about the chunks of the new value.

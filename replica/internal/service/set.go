@@ -51,14 +51,14 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	if text.Value, err = n.values.LoadItem(text); err != nil {
 		return nil, x.uploadError(err)
 	}
-	return x.planWith(now, text.Value)
+	return x.planWith(&now, text.Value)
 }
 
 // loadContent loads what a set needs of its namespace. It reserves the memory for that, and for further bytes.
-func (x *change) loadContent(further int64) (now *content, release func(), err error) {
+func (x *change) loadContent(further int64) (now content, release func(), err error) {
 	n := x.n
 	var withFunctions values.ItemList
-	now = &content{items: namespace.Items{}}
+	now.items = namespace.Items{}
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
 		now.busy = isBusy(s, x.q.Namespace) || x.q.Rendezvous != ""
@@ -75,18 +75,18 @@ func (x *change) loadContent(further int64) (now *content, release func(), err e
 		needed = now.stored.ChunkedBytes()
 	}
 	if release, err = n.values.ReserveMemory(further + needed); err != nil {
-		return nil, nil, err
+		return content{}, nil, err
 	}
 	for _, it := range now.stored {
 		if now.items[it.Key], err = x.loadReplaced(it, compares); err != nil {
 			release()
-			return nil, nil, err
+			return content{}, nil, err
 		}
 	}
 	for _, it := range withFunctions {
 		if now.items[it.Key], err = n.values.LoadHead(it); err != nil {
 			release()
-			return nil, nil, err
+			return content{}, nil, err
 		}
 	}
 	return now, release, nil
