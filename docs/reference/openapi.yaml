@@ -292,7 +292,7 @@ paths:
           description: The file that "farm get --out" or "farm gather --out" would write with --raw-csv.
           headers:
             Farm-Note: {description: Text for people about values that the format stores in another form. It can occur several times., schema: {type: string}}
-          content: {"*/*": {}}
+          content: {"*/*": {schema: {type: string, format: binary}}}
         default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:

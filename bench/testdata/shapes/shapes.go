@@ -21,6 +21,13 @@ func (s *List) Fill(n int) {
 func (s *List) Read() int { return int(s.Numbers[0]) }
 func (s *List) Change()   { s.Numbers[0]++ }
 
+// Rewrite changes all numbers, for BenchmarkWrites.
+func (s *List) Rewrite() {
+	for i := range s.Numbers {
+		s.Numbers[i] *= 1.01
+	}
+}
+
 // Matrix changes one number in one of many short rows.
 type Matrix struct{ Rows [][]int32 }
 
