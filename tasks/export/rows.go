@@ -117,9 +117,11 @@ func (f *rowFile) writeLines(ctx context.Context, to io.Writer) error {
 
 // writeList writes the rows as one JSON array.
 func (f *rowFile) writeList(ctx context.Context, to io.Writer) error {
+	var text []byte
 	before, end := "[", "[]\n"
 	err := f.eachRow(ctx, func(row []byte) error {
-		_, err := fmt.Fprintf(to, "%s%s", before, row)
+		text = append(append(text[:0], before...), row...)
+		_, err := to.Write(text)
 		before, end = ",", "]\n"
 		return err
 	})
@@ -134,7 +136,7 @@ func (f *rowFile) eachRow(ctx context.Context, use func(row []byte) error) error
 	var size int64
 	emit := func(row []byte) error {
 		size += int64(len(row))
-		if err := errors.Join(ctx.Err(), f.checkSize(size)); err != nil {
+		if err := cmp.Or(ctx.Err(), f.checkSize(size)); err != nil {
 			return err
 		}
 		return use(row)

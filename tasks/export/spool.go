@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 
+	"farm/internal/tables/records"
 	"farm/tasks"
 )
 
@@ -23,7 +24,7 @@ type spool struct {
 
 func newSpool() (*spool, error) {
 	file, err := temporaryFile()
-	return &spool{file: file, out: bufio.NewWriter(file)}, err
+	return &spool{file: file, out: bufio.NewWriterSize(file, records.BufferBytes)}, err
 }
 
 // reset forgets all namespaces.
@@ -57,7 +58,7 @@ func (s *spool) each(variables int, f func(*tasks.Row) error) error {
 		return err
 	}
 	_, err := s.file.Seek(0, io.SeekStart)
-	in := bufio.NewReader(s.file)
+	in := bufio.NewReaderSize(s.file, records.BufferBytes)
 	number := func() int {
 		n, readErr := binary.ReadUvarint(in)
 		err = errors.Join(err, readErr)

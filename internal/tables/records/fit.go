@@ -35,7 +35,9 @@ func members(b []byte) iter.Seq2[[]byte, []byte] {
 
 // cutValue splits a part of valid JSON after its first key or value.
 func cutValue(b []byte) (value, rest []byte) {
-	b = bytes.TrimLeft(b, blank+",:")
+	for len(b) > 0 && (b[0] <= ' ' || b[0] == ',' || b[0] == ':') {
+		b = b[1:]
+	}
 	if len(b) == 0 {
 		return nil, nil
 	}

@@ -3,11 +3,13 @@ package records
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -29,8 +31,18 @@ type Table struct {
 	filled   []int             // for each column, the number of its values that are not null
 	spreads  map[int]Spreading // for the columns that hold a whole result or input that is a list or map
 	rows     int
-	nulls    int // number of rows whose record is null
+	nulls    int    // number of rows whose record is null
+	recent   []part // those of the last record, which the next one usually has too
 }
+
+// part is an element or a key of a record, and the position of its column.
+type part struct {
+	key    string // as JSON; empty for an element
+	column int
+}
+
+// BufferBytes is the size of the blocks in which tables are written.
+const BufferBytes = 64 << 10
 
 // Shape is the way in which a record is spread over the columns of a table.
 type Shape uint8
@@ -67,7 +79,7 @@ func NewTable() (*Table, error) {
 		return nil, err
 	}
 	os.Remove(file.Name()) // it stays readable through the open file
-	return &Table{file: file, buffered: bufio.NewWriter(file), index: map[string]int{}, spreads: map[int]Spreading{}}, nil
+	return &Table{file: file, buffered: bufio.NewWriterSize(file, BufferBytes), index: map[string]int{}, spreads: map[int]Spreading{}}, nil
 }
 
 // Close releases the rows.
@@ -103,14 +115,10 @@ func (t *Table) addColumn(name string, s *Schema) error {
 // Write adds one row: a JSON value and a line end.
 func (t *Table) Write(line []byte) (int, error) {
 	record := trimBlank(line)
-	err := spread(record, t.layout.shape(record), func(column string, value json.RawMessage) error {
-		if err := t.addColumn(column, t.layout.rest); err != nil {
-			return err
-		}
+	err := t.eachCell(record, t.layout.shape(record), func(column int, value json.RawMessage) {
 		if !isNull(value) {
-			t.filled[t.index[column]]++
+			t.filled[column]++
 		}
-		return nil
 	})
 	if err != nil {
 		return 0, err
@@ -121,6 +129,42 @@ func (t *Table) Write(line []byte) (int, error) {
 	}
 	_, _ = t.buffered.Write(record) // the writer keeps an error for the next call
 	return len(line), t.buffered.WriteByte('\n')
+}
+
+// eachCell is spread with the positions of the columns. It adds those that the table lacks.
+func (t *Table) eachCell(record []byte, shape Shape, f func(column int, value json.RawMessage)) error {
+	if shape == NullShape {
+		return nil
+	}
+	if shape == ValueShape {
+		column, err := t.position(valueColumn)
+		if err == nil {
+			f(column, record)
+		}
+		return err
+	}
+	i := 0
+	for key, value := range members(record) {
+		if i == len(t.recent) || t.recent[i].key != string(key) {
+			column, err := t.position(partName(key, i))
+			if err != nil {
+				return err
+			}
+			t.recent = append(t.recent[:i], part{string(key), column})
+		}
+		f(t.recent[i].column, value)
+		i++
+	}
+	return nil
+}
+
+// position returns the position of a column, which it adds if necessary.
+func (t *Table) position(name string) (int, error) {
+	if len(t.columns) > 0 && t.columns[0] == name { // usual for single values
+		return 0, nil
+	}
+	err := t.addColumn(name, t.layout.rest)
+	return t.index[name], err
 }
 
 // Len returns the number of rows.
@@ -159,20 +203,17 @@ func (t *Table) Each(f func(TableRow) error) error {
 	if _, err := t.file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	lines := bufio.NewReader(t.file)
+	lines := bufio.NewScanner(t.file)
+	lines.Buffer(make([]byte, BufferBytes), math.MaxInt)
 	values := make([]json.RawMessage, len(t.Columns()))
 	for range t.rows {
-		line, err := lines.ReadBytes('\n')
-		if err != nil {
-			return err
+		if !lines.Scan() || lines.Err() != nil { // after an error, the last line can be incomplete
+			return cmp.Or(lines.Err(), io.ErrUnexpectedEOF)
 		}
-		record := trimBlank(line)
+		record := lines.Bytes()
 		shape := t.layout.shape(record)
 		clear(values)
-		err = spread(record, shape, func(column string, value json.RawMessage) error {
-			values[t.index[column]] = value
-			return nil
-		})
+		err := t.eachCell(record, shape, func(column int, value json.RawMessage) { values[column] = value })
 		if err != nil {
 			return err
 		}
@@ -206,16 +247,29 @@ func spread(record []byte, shape Shape, f func(column string, value json.RawMess
 		return f(valueColumn, record)
 	}
 	i := 0
-	for column, value := range Parts(record) {
-		if shape == ListShape {
-			column = ListColumn(i)
-		}
-		i++
-		if err := f(column, value); err != nil {
+	for key, value := range members(record) {
+		if err := f(partName(key, i), value); err != nil {
 			return err
 		}
+		i++
 	}
 	return nil
+}
+
+// partName returns the name of the column for the part at index i of a record. An element of a list has no key.
+func partName(key []byte, i int) string {
+	if key == nil {
+		return ListColumn(i)
+	}
+	return nameOfKey(key)
+}
+
+// nameOfKey returns the text of a JSON string as valid UTF-8.
+func nameOfKey(key []byte) string {
+	if name := keyText(key); utf8.ValidString(name) {
+		return name
+	}
+	return CellOf(key).Text
 }
 
 // Parts yields the keys and values of a valid JSON object, or the elements of an array with empty keys.
@@ -224,10 +278,7 @@ func Parts(value json.RawMessage) iter.Seq2[string, json.RawMessage] {
 		for key, part := range members(value) {
 			var name string
 			if key != nil {
-				name = keyText(key)
-			}
-			if !utf8.ValidString(name) {
-				name = CellOf(key).Text
+				name = nameOfKey(key)
 			}
 			if !yield(name, part) {
 				return
@@ -264,7 +315,7 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 		return 0, nil
 	}
 	names := t.Columns()
-	w := &textWriter{out: bufio.NewWriter(to), separator: ",", raw: raw}
+	w := &textWriter{out: bufio.NewWriterSize(to, BufferBytes), separator: ",", raw: raw}
 	if f == TSV {
 		w.separator = "\t"
 	}
@@ -373,6 +424,10 @@ func (w *textWriter) row(cells []Cell) {
 			_, _ = w.out.WriteString(w.separator)
 		}
 		s := c.Text
+		if c.Kind == NumberCell && !c.quoted { // it has no special characters
+			_, _ = w.out.WriteString(s)
+			continue
+		}
 		if !w.raw && c.Kind != NumberCell {
 			s = escape(s)
 		}

@@ -44,7 +44,7 @@ func CreateOutput(path string, content records.Output) (*Output, error) {
 
 // NewOutput is CreateOutput for an open file, which it discards after an error.
 func NewOutput(file *atomicfile.File, content records.Output) (o *Output, err error) {
-	o = &Output{replacement: file, File: file.File, content: content, buffered: bufio.NewWriter(file)}
+	o = &Output{replacement: file, File: file.File, content: content, buffered: bufio.NewWriterSize(file, records.BufferBytes)}
 	if o.compressor, err = codecs.Compress(o.buffered, content.Compression); err != nil {
 		o.Discard()
 		return nil, err

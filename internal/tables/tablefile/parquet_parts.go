@@ -20,16 +20,23 @@ type partColumns struct {
 	records.Spreading
 	elem   *records.Schema
 	names  []string
-	index  map[string]int // position in names
+	index  map[string]int // position in names, for the keys of maps
 	filled int            // number of cells with a value
 }
 
-// name returns the name of the column for the part at index i of a value.
-func (p *partColumns) name(raw json.RawMessage, key string, i int) string {
+// position returns the position in names for the part at index i of a value. It adds a column if necessary.
+func (p *partColumns) position(raw json.RawMessage, key string, i int) int {
 	if raw[0] == '[' {
-		return p.ElementColumn(i)
+		if i == len(p.names) {
+			p.names = append(p.names, p.ElementColumn(i))
+		}
+		return i
 	}
-	return key
+	if _, known := p.index[key]; !known {
+		p.index[key] = len(p.names)
+		p.names = append(p.names, key)
+	}
+	return p.index[key]
 }
 
 // observe adds the columns for a value. It stops when there are more than a table can have.
@@ -39,11 +46,7 @@ func (p *partColumns) observe(raw json.RawMessage) {
 		if len(p.names) > records.MaxColumns {
 			return
 		}
-		name := p.name(raw, key, i)
-		if _, known := p.index[name]; !known {
-			p.index[name] = len(p.names)
-			p.names = append(p.names, name)
-		}
+		p.position(raw, key, i)
 		i++
 		p.filled++
 	}
@@ -58,7 +61,7 @@ func (p *partColumns) appendValues(values []json.RawMessage, raw json.RawMessage
 	}
 	i := 0
 	for key, part := range records.Parts(raw) {
-		values[first+p.index[p.name(raw, key, i)]] = part
+		values[first+p.position(raw, key, i)] = part
 		i++
 	}
 	return values

@@ -1,6 +1,7 @@
 package tablefile
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"strconv"
@@ -68,6 +69,10 @@ func fitsSchema(s *records.Schema, raw json.RawMessage) bool {
 	switch {
 	case !hasValue(raw):
 		return true
+	case s.Kind == records.Float && isShortNumber(raw): // usual, and much faster
+		return true
+	case s.Kind == records.String:
+		return raw[0] == '"'
 	case s.Elem != nil:
 		for key, part := range records.Parts(raw) {
 			if !fitsSchema(s.Elem, part) || s.Key != nil && !fitsKey(s.Key, key) {
@@ -86,6 +91,14 @@ func fitsSchema(s *records.Schema, raw json.RawMessage) bool {
 	return ok
 }
 
+// isShortNumber reports whether a valid JSON value is a number that is too short to overflow a float32.
+func isShortNumber(raw json.RawMessage) bool {
+	const maxDigits = 38
+	return isNumber(raw) && len(raw) <= maxDigits && bytes.IndexByte(raw, 'e') < 0 && bytes.IndexByte(raw, 'E') < 0
+}
+
+func isNumber(raw json.RawMessage) bool { return raw[0] == '-' || (raw[0] >= '0' && raw[0] <= '9') }
+
 func fitsKey(s *records.Schema, key string) bool {
 	_, ok := keyValue(s, key)
 	return ok
@@ -101,6 +114,12 @@ func keyValue(s *records.Schema, key string) (v parquet.Value, ok bool) {
 
 // leafValue converts a JSON value of a column that is not null. ok is false if it does not fit the schema.
 func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *Changes) (v parquet.Value, ok bool) {
+	switch { // numbers need no copy of their text
+	case s.Kind == records.Integer:
+		return integerValue(s, string(raw))
+	case s.Kind == records.Float && isNumber(raw):
+		return floatValue(s, string(raw))
+	}
 	c := records.CellOf(raw)
 	isText := c.Kind == records.TextCell
 	switch s.Kind {
@@ -108,15 +127,9 @@ func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *C
 		return parquet.ByteArrayValue([]byte(c.Text)), isText
 	case records.Bool:
 		return parquet.BooleanValue(c.Text == "true"), c.Kind == records.BoolCell
-	case records.Integer:
-		return integerValue(s, string(raw))
 	case records.Float:
-		f, err := strconv.ParseFloat(c.Text, s.Bits)
-		ok = err == nil && (!isText || isNotFinite(c.Text))
-		if s.Bits == 32 {
-			return parquet.FloatValue(float32(f)), ok
-		}
-		return parquet.DoubleValue(f), ok
+		v, ok = floatValue(s, c.Text)
+		return v, ok && isNotFinite(c.Text)
 	case records.Time:
 		t, err := time.Parse(time.RFC3339, c.Text)
 		if s.Precise {
@@ -129,8 +142,16 @@ func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *C
 		b, err := base64.StdEncoding.DecodeString(c.Text)
 		return parquet.ByteArrayValue(b), isText && err == nil
 	default:
-		return parquet.ByteArrayValue(raw), true
+		return parquet.ByteArrayValue(bytes.Clone(raw)), true // the row outlasts raw
 	}
+}
+
+func floatValue(s *records.Schema, digits string) (v parquet.Value, ok bool) {
+	f, err := strconv.ParseFloat(digits, s.Bits)
+	if s.Bits == 32 {
+		return parquet.FloatValue(float32(f)), err == nil
+	}
+	return parquet.DoubleValue(f), err == nil
 }
 
 func integerValue(s *records.Schema, digits string) (v parquet.Value, ok bool) {
@@ -153,8 +174,10 @@ func integerValue(s *records.Schema, digits string) (v parquet.Value, ok bool) {
 type shredder struct {
 	columns []*shredPart
 	leaves  [][]parquet.Value // the values of the current row
-	joined  parquet.Row
 	changes *Changes
+
+	rows   []parquet.Row   // since the last call of take
+	joined []parquet.Value // their values
 }
 
 // shredPart is a column, or a part of its type.
@@ -190,17 +213,24 @@ func (s *shredder) newPart(column string, schema *records.Schema, depth int) *sh
 	return p
 }
 
-// row returns the row with a value for each column, which must fit it. The row is valid until the next call.
-func (s *shredder) row(values []json.RawMessage) parquet.Row {
+// addRow adds the row with a value for each column, which must fit it. It returns the number of values in its leaves.
+func (s *shredder) addRow(values []json.RawMessage) int {
 	for i, c := range s.columns {
 		s.add(c, values[i], 0, 0)
 	}
-	s.joined = s.joined[:0]
+	first := len(s.joined)
 	for i, leaf := range s.leaves {
 		s.joined = append(s.joined, leaf...)
 		s.leaves[i] = leaf[:0]
 	}
-	return s.joined
+	s.rows = append(s.rows, s.joined[first:])
+	return len(s.joined) - first
+}
+
+// take removes the rows, and returns them. They are valid until the next call of addRow.
+func (s *shredder) take() (rows []parquet.Row) {
+	rows, s.rows, s.joined = s.rows, s.rows[:0], s.joined[:0]
+	return rows
 }
 
 // add appends a value to the leaves of a part. definition is the level of the type around it.

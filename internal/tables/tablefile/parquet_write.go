@@ -17,6 +17,8 @@ const (
 	rowGroupBytes = 32 << 20
 	// maxChunks is the largest product of columns and row groups. It keeps the footer below MaxFooterBytes.
 	maxChunks = 100_000
+	// batchBytes is the amount of data that the library gets in one call, which costs time for each column.
+	batchBytes = 256 << 10
 )
 
 const (
@@ -260,10 +262,10 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 		return changes, err
 	}
 	w := parquet.NewGenericWriter[any](to, options...)
-	size, groups := 0, 1
+	size, written, groups := 0, 0, 1 // the bytes in the row group, and those of them that the library has
 	err = t.Each(func(r records.TableRow) error {
 		if size >= rowGroupBytes {
-			size, groups = 0, groups+1
+			size, written, groups = 0, 0, groups+1
 			if groups*width > maxChunks {
 				return fmt.Errorf("%w: a Parquet file of %d columns holds about %d MiB of results; .csv and .jsonl have no such limit", records.ErrLimit, width, maxChunks/width*rowGroupBytes>>20)
 			}
@@ -271,11 +273,17 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 				return err
 			}
 		}
-		row := shredder.row(p.values(r))
-		size += len(r.Record) + len(row)
-		_, err := w.WriteRows([]parquet.Row{row})
+		size += len(r.Record) + shredder.addRow(p.values(r))
+		if size < min(written+batchBytes, rowGroupBytes) {
+			return nil
+		}
+		written = size
+		_, err := w.WriteRows(shredder.take())
 		return err
 	})
+	if err == nil {
+		_, err = w.WriteRows(shredder.take())
+	}
 	if err == nil {
 		err = w.Close()
 	}

@@ -170,6 +170,9 @@ func (w *Writer) rowValue(t int) bool {
 	case isRealKind(d.Kind):
 		w.basic(d)
 		return true
+	case d.Kind == codec.Opaque && isTime(d): // the search for its methods would take ten times as long
+		w.rowTime()
+		return true
 	case d.Kind == codec.Interface && isSurvey:
 		if held, ok := w.InterfaceType(); ok {
 			w.declare(w.column(), held, nil)
