@@ -1,12 +1,16 @@
 package tasks
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
+
+	"farm/namespace/value"
 )
 
 // GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
@@ -90,12 +94,10 @@ func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 		return part, err
 	}
 	part = gatheredPart{kind: listPart, typ: v.Type, warning: v.Warning}
-	switch {
-	case v.Type == "[]uint8" || v.Type == "[]byte": // its JSON is a text in base64
-		var bytes []byte
-		err = json.Unmarshal(v.JSON, &bytes)
-		part.elements = make([]json.RawMessage, len(bytes))
-		for i, b := range bytes {
+	switch list, isBytes := bytesOf(r.Values[0], v.JSON); {
+	case isBytes:
+		part.elements = make([]json.RawMessage, len(list))
+		for i, b := range list {
 			part.elements[i] = json.RawMessage(strconv.Itoa(int(b)))
 		}
 	case string(v.JSON) == "null" && !strings.HasPrefix(v.Type, "["):
@@ -103,7 +105,21 @@ func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 	case json.Unmarshal(v.JSON, &part.elements) != nil:
 		part.kind, part.elements = singlePart, []json.RawMessage{v.JSON}
 	}
-	return part, err
+	return part, nil
+}
+
+// bytesOf returns the elements of a list of bytes whose JSON is a text in base64. Its types can have names, as in []Cell.
+func bytesOf(x StoredValue, j json.RawMessage) (list []byte, ok bool) {
+	if !bytes.HasPrefix(j, []byte(`"`)) || x.Type == "string" {
+		return nil, false
+	}
+	stored, err := value.Numbers(x.Unit, x.Root)
+	for stored.Kind() == reflect.Pointer || stored.Kind() == reflect.Interface {
+		stored = stored.Elem()
+	}
+	isBytes := err == nil && stored.Kind() == reflect.Slice && stored.Type().Elem().Kind() == reflect.Uint8
+	ok = isBytes && json.Unmarshal(j, &list) == nil && bytes.Equal(list, stored.Bytes()) // a method can write another text
+	return list, ok
 }
 
 // gathering joins the parts of a list.

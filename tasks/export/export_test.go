@@ -196,6 +196,22 @@ func TestArrays(t *testing.T) {
 	}
 }
 
+// The JSON of such lists is a text, but gather has the same elements with and without a file.
+func TestGatherOfNamedBytes(t *testing.T) {
+	type cell uint8
+	type row []byte
+	v := group(t, of([]cell{0, 1}), of(row{2}), of(&[]byte{3}), of[any]([]byte{4}), of([]byte(nil)))
+	list, err := v.GatherJSON(t.Context(), "x")
+	check(t, err)
+	if printed, file := fmt.Sprintf("%s", list), contentOf(t, gather(v), "x.json"); printed != "[0 1 2 3 4]" || string(file) != "[0,1,2,3,4]\n" {
+		t.Errorf("the list is %s, and the file has %s", printed, file)
+	}
+	list, err = group(t, of[any]("AAE="), of(noon)).GatherJSON(t.Context(), "x")
+	if err != nil || len(list) != 2 || string(list[0]) != `"AAE="` {
+		t.Errorf("texts give %s and %v", list, err)
+	}
+}
+
 func TestErrorsLeaveTheOldFile(t *testing.T) {
 	type random struct{ Source *rand.PCG }
 	type ring struct{ Next *ring }
@@ -232,6 +248,7 @@ func TestErrorsLeaveTheOldFile(t *testing.T) {
 		{"two.npy", withVariables("x", "y"), []setter{of(1)}, tasks.ErrInvalid, "one variable"},
 		{"texts.npy", gather, []setter{of([]string{"a"})}, tasks.ErrInvalid, "[]string"},
 		{"ragged.npy", get, []setter{of([]int{1}), of([]int{1, 2})}, tasks.ErrInvalid, "ragged"},
+		{"single.npy", gather, []setter{of([]int{1}), of(2)}, tasks.ErrInvalid, "x in n1: only some of the values are lists"},
 		{"wide.npy", limited, []setter{of(make([]int64, 30))}, tasks.ErrLimit, "200 bytes"},
 		{"large.npy", limited, []setter{of(make([]bool, 300))}, tasks.ErrLimit, "200 bytes"},
 		{"large.csv", limited, []setter{of(make([]bool, 100))}, tasks.ErrLimit, "200 bytes"},

@@ -11,6 +11,12 @@
 // The package never rounds a number, never runs the pickles in an array of objects, and allocates
 // nothing that a header claims beyond its caller's limit. Package tasks links it, so it imports
 // only the standard library.
+//
+// No library does this work. codeberg.org/sbinet/npyio allocates what a header claims, takes the
+// end of a cut file for no error, and writes only a value that is complete in memory. It could
+// replace little more than header.go, because most of this package is about Go's side: nested
+// slices that share one allocation, and a file that grows with each namespace while its shape
+// and its type are still unknown.
 package npy
 
 import (

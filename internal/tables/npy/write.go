@@ -29,6 +29,8 @@ type Writer struct {
 	runs  []run // all elements so far
 	start int   // the offset of the first element
 
+	joinsLists bool // AppendElements has got a list
+
 	// emptyElem is the type of the elements of the most deeply nested empty list. It completes
 	// the shape and gives the type if no element ever comes.
 	emptyElem  reflect.Type
@@ -55,10 +57,13 @@ func (w *Writer) Append(v reflect.Value) error {
 	return w.value(v, 1)
 }
 
-// AppendElements adds each element of a list as a row, and any other value as one row.
+// AppendElements adds each element of a list as a row, and any other value as one row. Either all values are lists, or none.
 func (w *Writer) AppendElements(v reflect.Value) error {
 	v = resolved(v)
-	if !isList(v.Kind()) {
+	if len(w.shape) > 0 && v.IsValid() && isList(v.Kind()) != w.joinsLists {
+		return invalid("only some of the values are lists; this one is of the type %s", v.Type())
+	}
+	if w.joinsLists = isList(v.Kind()); !w.joinsLists {
 		return w.Append(v)
 	}
 	w.grow(v.Len())

@@ -77,7 +77,7 @@ func TestWrite(t *testing.T) {
 		{appendElements, []any{[][]float32{}, [][]float32{}}, saved("f4", "(0, 0)", none)},
 		{appendRow, nil, saved("f8", "(0,)", none)},
 
-		{appendElements, []any{[]int8{-1}, uint32(math.MaxUint32)}, saved("i8", "(2,)", []int64{-1, math.MaxUint32})},
+		{appendElements, []any{[]int8{-1}, []uint32{math.MaxUint32}}, saved("i8", "(2,)", []int64{-1, math.MaxUint32})},
 		{appendElements, []any{1, uint64(math.MaxUint64)}, saved("u8", "(2,)", []uint64{1, math.MaxUint64})},
 		{appendElements, []any{1, float32(0.1), negativeZero}, saved("f8", "(3,)", []float64{1, float64(float32(0.1)), negativeZero})},
 		{appendElements, []any{int64(1<<53 + 1), 2.0}, saved("i8", "(2,)", []int64{1<<53 + 1, 2})},
