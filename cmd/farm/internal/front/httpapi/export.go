@@ -3,6 +3,8 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"path"
@@ -12,6 +14,7 @@ import (
 
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/sys/budget"
+	"farm/internal/work/group"
 	"farm/internal/work/names"
 	"farm/tasks"
 	"farm/tasks/export"
@@ -48,7 +51,7 @@ func sendExport(c *call) error {
 	}
 	defer release()
 	file := c.r.PathValue("file")
-	group, request, err := c.exportRequest(ctx, file)
+	selected, request, err := c.exportRequest(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -58,7 +61,7 @@ func sendExport(c *call) error {
 		allowTransfer(c.w)
 		return request.Check(file)
 	}
-	warning, err := view.MessageWarning(ctx, group, "farm exec")
+	warning, err := view.MessageWarning(ctx, selected, "farm exec")
 	if err != nil {
 		return err
 	}
@@ -100,17 +103,21 @@ func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *ex
 	case err != nil:
 		return nil, nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
 	}
-	group, err := c.farm.Select(ctx, selection)
+	// The names of a range need not exist, so a short path could fill the memory of the node with a million of them.
+	if _, err := group.Expand(selection); errors.As(err, new(*group.LimitError)) {
+		return nil, nil, fmt.Errorf("%w: %w; a pattern with %%2A can select more", tasks.ErrLimit, err)
+	}
+	selected, err := c.farm.Select(ctx, selection)
 	if err != nil {
 		return nil, nil, err
 	}
-	request := export.Get(group, variables...)
+	request := export.Get(selected, variables...)
 	if command == "gather" {
-		request = export.Gather(group, variables[0])
+		request = export.Gather(selected, variables[0])
 	}
 	// Programs read the answer, and would take an apostrophe for a part of its text.
 	request.Options = export.Options{Pages: pages, RawCSV: true, Single: !tasks.IsSelection(selection), MaxBytes: MaxExportBytes}
-	return group, request, nil
+	return selected, request, nil
 }
 
 // reserveLargestValue returns a reserveValue that keeps the memory for the largest value so far. It is safe for concurrent use.

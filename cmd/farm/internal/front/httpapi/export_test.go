@@ -32,6 +32,7 @@ func testExport(t *testing.T, u user) {
 	u.send("GET export/get/table-1/u.npy", "", 200, "(2,)")
 	u.send("GET export/get/table-%2A/Owner.csv", "", 400, "shares no column")
 	u.send("GET export/gather/table-%2A/u.csv", "", 404, "table-3")
+	u.send("GET export/get/table-{1..999999}/u.csv", "", 413, "a pattern")
 	u.send("GET export/get/none-%2A/u.csv", "", 404)
 	u.send("GET export/gather/table-1/u,Money.csv", "", 400, "one variable")
 	u.send("GET export/get/table-1/Money", "", 400, "format")
