@@ -75,6 +75,10 @@ ENDS = [".parquet", ".csv", ".csv.gz"]
 for source in ["a" + end for end in ENDS] + [URL + end for end in ENDS if HAS_HTTPFS]:
     same(duckdb.sql(f"SELECT namespace, Money, Rate, Owner FROM '{source}'").fetchall(), list(zip(NAMES, MONEY, RATES, ["=Ann", None, "Bob"])))
 
+if HAS_HTTPFS:  # a later query sees a change, although DuckDB caches remote files
+    farm("set", "acct-2", "Money", "9")
+    same(duckdb.sql(f"SELECT Money FROM '{URL}.parquet' WHERE namespace = 'acct-2'").fetchall(), [(9,)])
+
 # The namespace that fails is the last one.
 farm("set", "acct-11", "Money", '"none"')
 for extension, read in (".parquet", pd.read_parquet), (".csv", pd.read_csv):

@@ -114,7 +114,7 @@ func (t *Table) addColumn(name string, s *Schema) error {
 
 // Write adds one row: a JSON value and a line end.
 func (t *Table) Write(line []byte) (int, error) {
-	record := trimBlank(line)
+	record := trimBlank(bytes.TrimSuffix(line, []byte("\n")))
 	err := t.eachCell(record, t.layout.shape(record), func(column int, value json.RawMessage) {
 		if !isNull(value) {
 			t.filled[column]++

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -40,8 +41,10 @@ var exportTypes = map[string]string{
 // file, because pandas and DuckDB choose the format and the compression by it.
 //
 // Each request reads a moment of its own, so parts of two answers would not fit together. The route therefore ignores
-// ranges, and HEAD states no length, after which DuckDB fetches the whole file once. The answer begins only when the
-// file is complete: a failure has its status, and a broken transfer falls short of its length.
+// ranges, and HEAD states no length, after which DuckDB fetches the whole file once. Each answer has a new ETag: DuckDB
+// ignores Cache-Control, and would take the bytes of an earlier query from its cache, even for a file of another length.
+//
+// The answer begins only when the file is complete: a failure has its status, and a broken transfer falls short of its length.
 func sendExport(c *call) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), MaxWait)
 	defer cancel()
@@ -57,6 +60,7 @@ func sendExport(c *call) error {
 	}
 	c.w.Header().Set("Content-Type", cmp.Or(exportTypes[strings.ToLower(path.Ext(file))], "application/octet-stream"))
 	c.w.Header().Set("Accept-Ranges", "none")
+	c.w.Header().Set("ETag", strconv.Quote(rand.Text()))
 	if c.r.Method == http.MethodHead {
 		allowTransfer(c.w)
 		return request.Check(file)

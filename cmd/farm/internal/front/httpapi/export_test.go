@@ -26,6 +26,11 @@ func testExport(t *testing.T, u user) {
 	if head.StatusCode != 200 || head.ContentLength != -1 { // with a length, DuckDB would ask for ranges
 		t.Errorf("HEAD has the status %d and the length %d", head.StatusCode, head.ContentLength)
 	}
+	next := u.open("HEAD export/get/table-%2A/Money.parquet", "")
+	next.Body.Close()
+	if tag := head.Header.Get("ETag"); tag == "" || tag == next.Header.Get("ETag") { // DuckDB would use its cache
+		t.Errorf("two answers have the ETag %q", tag)
+	}
 	if got := u.send("GET export/gather/table-{1..2}/u.npy", "", 200, "(3,)"); !strings.HasSuffix(got, "\n\x01\x02\x03") {
 		t.Errorf("the array is %q", got)
 	}
