@@ -173,6 +173,9 @@ func (f *rowFile) writeValue(row *tasks.Row, variable int, each func([]byte) err
 		return nil
 	}
 	losses, err := f.columns[variable].Write(x.Unit, x.Root, each)
+	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+		err = fmt.Errorf("%w: the JSON of a row has more than %d bytes; gather writes a row for each element, and .npy holds a whole array", tasks.ErrLimit, e.Limit)
+	}
 	if lacking := value.DataLosses(losses); err == nil && len(lacking) > 0 {
 		err = fmt.Errorf("%w: the file is not written, because it would lose data: %s", tasks.ErrInvalid, strings.Join(lacking, "; "))
 	}
