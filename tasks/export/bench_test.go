@@ -28,7 +28,7 @@ func BenchmarkGather(b *testing.B) {
 		matrix[i] = floats[i*1000:][:1000:1000]
 	}
 	for i := range structs {
-		structs[i] = particle{i, floats[2*i], floats[2*i+1], fmt.Sprint("p", i), time.Unix(int64(i), 0).UTC()}
+		structs[i] = particle{ID: i, X: floats[2*i], Y: floats[2*i+1], Name: fmt.Sprint("p", i), Born: time.Unix(int64(i), 0).UTC()}
 	}
 	v := taskstest.New(b).Client().View("n0", "n1", "n2", "n3")
 	for name, list := range map[string]any{"floats": floats, "matrix": matrix, "structs": structs} {

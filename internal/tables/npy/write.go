@@ -63,7 +63,8 @@ func (w *Writer) AppendElements(v reflect.Value) error {
 	if len(w.shape) > 0 && v.IsValid() && isList(v.Kind()) != w.joinsLists {
 		return invalid("only some of the values are lists; this one is of the type %s", v.Type())
 	}
-	if w.joinsLists = isList(v.Kind()); !w.joinsLists {
+	w.joinsLists = isList(v.Kind())
+	if !w.joinsLists {
 		return w.Append(v)
 	}
 	w.grow(v.Len())
