@@ -3,6 +3,9 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"path"
@@ -12,6 +15,7 @@ import (
 
 	"farm/cmd/farm/internal/front/view"
 	"farm/internal/base/sys/budget"
+	"farm/internal/work/group"
 	"farm/internal/work/names"
 	"farm/tasks"
 	"farm/tasks/export"
@@ -37,8 +41,10 @@ var exportTypes = map[string]string{
 // file, because pandas and DuckDB choose the format and the compression by it.
 //
 // Each request reads a moment of its own, so parts of two answers would not fit together. The route therefore ignores
-// ranges, and HEAD states no length, after which DuckDB fetches the whole file once. The answer begins only when the
-// file is complete: a failure has its status, and a broken transfer falls short of its length.
+// ranges, and HEAD states no length, after which DuckDB fetches the whole file once. Each answer has a new ETag: DuckDB
+// ignores Cache-Control, and would take the bytes of an earlier query from its cache, even for a file of another length.
+//
+// The answer begins only when the file is complete: a failure has its status, and a broken transfer falls short of its length.
 func sendExport(c *call) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), MaxWait)
 	defer cancel()
@@ -48,17 +54,18 @@ func sendExport(c *call) error {
 	}
 	defer release()
 	file := c.r.PathValue("file")
-	group, request, err := c.exportRequest(ctx, file)
+	selected, request, err := c.exportRequest(ctx, file)
 	if err != nil {
 		return err
 	}
 	c.w.Header().Set("Content-Type", cmp.Or(exportTypes[strings.ToLower(path.Ext(file))], "application/octet-stream"))
 	c.w.Header().Set("Accept-Ranges", "none")
+	c.w.Header().Set("ETag", strconv.Quote(rand.Text()))
 	if c.r.Method == http.MethodHead {
 		allowTransfer(c.w)
 		return request.Check(file)
 	}
-	warning, err := view.MessageWarning(ctx, group, "farm exec")
+	warning, err := view.MessageWarning(ctx, selected, "farm exec")
 	if err != nil {
 		return err
 	}
@@ -100,17 +107,21 @@ func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *ex
 	case err != nil:
 		return nil, nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
 	}
-	group, err := c.farm.Select(ctx, selection)
+	// The names of a range need not exist, so a short path could fill the memory of the node with a million of them.
+	if _, err := group.Expand(selection); errors.As(err, new(*group.LimitError)) {
+		return nil, nil, fmt.Errorf("%w: %w; a pattern with %%2A can select more", tasks.ErrLimit, err)
+	}
+	selected, err := c.farm.Select(ctx, selection)
 	if err != nil {
 		return nil, nil, err
 	}
-	request := export.Get(group, variables...)
+	request := export.Get(selected, variables...)
 	if command == "gather" {
-		request = export.Gather(group, variables[0])
+		request = export.Gather(selected, variables[0])
 	}
 	// Programs read the answer, and would take an apostrophe for a part of its text.
 	request.Options = export.Options{Pages: pages, RawCSV: true, Single: !tasks.IsSelection(selection), MaxBytes: MaxExportBytes}
-	return group, request, nil
+	return selected, request, nil
 }
 
 // reserveLargestValue returns a reserveValue that keeps the memory for the largest value so far. It is safe for concurrent use.
