@@ -15,6 +15,8 @@ type notation struct {
 	shown   decimalSigns // the signs that any column has shown
 	usual   usualPoint
 	assumed bool // a number was read with a decimal point only because that is usual
+
+	lacksFlags bool // the numbers are in no file, so the flags for files cannot help
 }
 
 // usualPoint says for which floats the layout of a file decides that the point in 1.234 is the
@@ -150,7 +152,7 @@ func (d *notation) learn(s string) {
 // json returns a number in JSON notation with all its digits.
 func (d *notation) json(s string, t *Type) (string, error) {
 	n, ok := parseNumber(s)
-	if !ok && !strings.ContainsFunc(s, unicode.IsDigit) {
+	if !ok && !d.lacksFlags && !strings.ContainsFunc(s, unicode.IsDigit) {
 		needs := ""
 		if !t.Pointer && !t.Optional {
 			needs = ", which a field or parameter can take as *" + t.Name

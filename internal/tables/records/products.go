@@ -26,7 +26,7 @@ func NewProducts(strict bool) *Products {
 
 func (p *Products) newFitter(t *Type) *fitter {
 	f := newFitter(nil, &Reader{}, &ReaderOptions{Type: t, Strict: p.strict, MaxRecord: math.MaxInt})
-	f.heldErr, f.isProduct = io.EOF, true
+	f.heldErr, f.isProduct, f.conv.numbers.lacksFlags = io.EOF, true, true
 	return f
 }
 

@@ -2,8 +2,10 @@ package records
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"go/types"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -54,8 +56,8 @@ func SignatureIn(ctx context.Context) Signature {
 	return SignatureOf(sig)
 }
 
-// ListOf returns the type of a list. A nil type of the elements stands for any.
-func ListOf(element *Type) *Type {
+// listOf returns the type of a list. A nil type of the elements stands for any.
+func listOf(element *Type) *Type {
 	if element == nil {
 		return &Type{Kind: List, Name: "a list", Elem: anyType}
 	}
@@ -65,20 +67,50 @@ func ListOf(element *Type) *Type {
 // CheckFit returns an error if the JSON of one type cannot fill another type, or would leave a field zero that cannot
 // do without a value. It has the rules of jsonfit.CheckFold for types whose code is not at hand. A type that fits can still
 // have values that do not, such as a nil pointer or a number that is too large.
-func CheckFit(from, to *Type) error { return comparison{}.fit(from, to) }
+//
+// exact tells that the values also travel in farm's own encoding, which has their unexported fields. Only the same type reads it.
+func CheckFit(from, to *Type, exact bool) error {
+	return checkFit(from, to, exact && sameType(from, to))
+}
 
-// comparison has the pairs of types that are being compared, so that recursive types have an end.
-type comparison map[[2]string]bool
+// CheckAllFit is CheckFit for a parameter that gets a list of the values. A nil type of the values stands for any.
+func CheckAllFit(from, to *Type, exact bool) error {
+	element, _ := to.Element()
+	return checkFit(listOf(from), to, exact && from != nil && element != nil && sameType(from, element))
+}
+
+func checkFit(from, to *Type, exact bool) error {
+	err := comparison{seen: map[[2]string]bool{}, exact: exact}.fit(from, to)
+	if err == nil || errors.Is(err, errPrivate) {
+		return err
+	}
+	return fmt.Errorf("%w. Let the function take what that job gives it: %s", err, from.Name)
+}
+
+var errPrivate = errors.New("so it would arrive as zero; export it, or give it the tag `json:\"-\"`")
+
+// qualifier matches the name of a package in that of a type.
+var qualifier = regexp.MustCompile(`\w+\.`)
+
+// sameType reports whether two types have one name. A cell and a program can declare the same type in different packages.
+func sameType(a, b *Type) bool {
+	return !a.Tuple && qualifier.ReplaceAllString(a.Name, "") == qualifier.ReplaceAllString(b.Name, "")
+}
+
+type comparison struct {
+	seen  map[[2]string]bool // the pairs of types that are being compared, so that recursive types have an end
+	exact bool               // the values keep their unexported fields, unless the declarations differ
+}
 
 func (c comparison) fit(from, to *Type) error {
 	from, to = from.complete(), to.complete()
 	pair := [2]string{from.Name, to.Name}
 	isOpen := from.writes || from.Kind == Any || from.Kind == Other || from.method != noMethod ||
 		to.Kind == Any || to.Kind == Other || to.method != noMethod
-	if c[pair] || (isOpen && from.Kind != Time) || from.Quoted || to.Quoted {
+	if c.seen[pair] || (isOpen && from.Kind != Time) || from.Quoted || to.Quoted {
 		return nil
 	}
-	c[pair] = true
+	c.seen[pair] = true
 	isList := from.Kind == List || (from.Kind == Bytes && from.array) // a slice of bytes is a text
 	switch {
 	case from.Kind == Time:
@@ -151,6 +183,10 @@ func (c comparison) structs(from, to *Type) error {
 	if len(to.Fields) == 0 && len(to.Private) > 0 && len(from.Fields) > 0 {
 		return fmt.Errorf("%s has no exported field, so JSON cannot set it", to.Name)
 	}
+	c.exact = c.exact && slices.Equal(from.Private, to.Private) && slices.Equal(from.Names(), to.Names())
+	if name := sharedPrivate(from, to); name != "" && !c.exact {
+		return fmt.Errorf("the field %s of %s is not exported, %w", name, to.Name, errPrivate)
+	}
 	given := map[*Field]*Type{}
 	for _, f := range from.Fields {
 		given[to.field(f.Name)] = f.Type
@@ -170,4 +206,18 @@ func (c comparison) structs(from, to *Type) error {
 		}
 	}
 	return nil
+}
+
+// stateOfMessage has the fields of a generated message of Protocol Buffers that hold none of its data.
+var stateOfMessage = []string{"state", "sizeCache", "unknownFields"}
+
+// sharedPrivate returns an unexported field that two structs have, or "".
+func sharedPrivate(from, to *Type) string {
+	isMessage := slices.Contains(to.Private, "sizeCache")
+	for _, name := range to.Private {
+		if name != "_" && slices.Contains(from.Private, name) && (!isMessage || !slices.Contains(stateOfMessage, name)) {
+			return name
+		}
+	}
+	return ""
 }

@@ -3,9 +3,11 @@ package stagetest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"strconv"
+	"strings"
 	"testing"
 
 	"farm/tasks"
@@ -64,6 +66,49 @@ func TestValuesArriveExactly(t *testing.T) {
 			u.want(u.run(fromAll(from(call("ShowHidden"), hidden), hidden)), `"-1 -2"`, `"-2 -2"`)
 		}
 	})
+}
+
+// An unexported field arrives, or the stage is refused.
+func TestUnexportedFieldsNeverBecomeZero(t *testing.T) {
+	u := use(t)
+	refused := func(m tasks.Map) {
+		t.Helper()
+		if _, err := u.Map(m, nil).Submit(t.Context()); !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "hidden of") {
+			t.Errorf("%s has the error %v", m.Call, err)
+		}
+	}
+	ofCell, ofProgram := u.run(u.cell("MakeHidden"), 1, 2), u.run(u.program("MakeHidden"), 1, 2)
+	for _, call := range []func(string) tasks.Map{u.cell, u.program} {
+		u.want(u.run(fromAll(from(call("ShowHidden"), ofCell), ofCell)), `"-1 -2"`, `"-2 -2"`)
+		refused(fromAll(from(call("ShowHidden"), ofProgram), ofCell))
+		refused(fromAll(from(call("ShowHidden"), ofCell), ofProgram))
+		refused(from(call("PointToHidden"), ofCell))
+	}
+}
+
+// Later stages get the results of a job that folds, and not its total. After waits for the fold too.
+func TestStagesAroundAFold(t *testing.T) {
+	u := use(t)
+	const source = `import "time"
+		var total int
+		func Next(n int) int { return n + 1 }
+		func Add(n int) { time.Sleep(50 * time.Millisecond); total += 60 / n }`
+	foldAndRead := func(inputs ...any) (folding, total *job) {
+		namespace := "n" + tasks.NewID()
+		first := u.run(tasks.Map{Source: source, Call: "Next"}, inputs...)
+		j, err := u.Map(from(tasks.Map{Source: source, Call: "Next", FoldNamespace: namespace, FoldCall: "Add"}, first), nil).Submit(t.Context())
+		u.must(err)
+		_, _ = u.Wait(t.Context(), j.ID+".0") // the namespace then exists
+		reader := fmt.Sprintf(`import sums "ns/%s"; func Total() int { return sums.total }`, namespace)
+		return &job{id: j.ID}, u.run(tasks.Map{Source: reader, Call: "Total", After: []string{j.ID}})
+	}
+	folding, total := foldAndRead(0, 1, 2)
+	u.want(total, "65")
+	u.want(u.run(from(u.cell("Double"), folding)), "4", "6", "8")
+
+	folding, total = foldAndRead(0, -2) // the fold divides by zero
+	u.want(total, "skipped: job "+folding.id+" has not succeeded")
+	u.want(u.run(from(u.cell("Double"), folding)), "4", "0")
 }
 
 func TestOthersRunBesideSkippedInputs(t *testing.T) {

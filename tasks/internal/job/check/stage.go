@@ -142,48 +142,39 @@ func (m *Plan) checkFilesOf(job record.Job) error {
 	return nil
 }
 
-// product is one argument of the function of a stage.
-type product struct {
-	job string
-	typ *records.Type // nil if it is not known
-}
-
-// products returns the arguments of the function of a stage.
-func (m *Plan) products() (list []product) {
-	for _, job := range m.earlier.from {
-		t, _ := records.DecodeType(job.Signature.GetResults()) // commands and handlers have no type
-		list = append(list, product{job.Id, t})
-	}
-	for _, job := range m.earlier.fromAll {
-		t, _ := records.DecodeType(job.Signature.GetResults())
-		list = append(list, product{job.Id, records.ListOf(t)})
-	}
-	return list
+// resultsOf returns the type of a job's results, which is nil for commands and handlers. exact reports whether the job also
+// stores them in farm's own encoding, as cells always do, and programs for a fold.
+func resultsOf(job record.Job) (t *records.Type, exact bool) {
+	t, _ = records.DecodeType(job.Signature.GetResults())
+	return t, job.Spec == nil || job.Spec.FoldCall != ""
 }
 
 // checkTypes returns an error if the results of the earlier jobs do not fit the parameters of the function. Workers check
 // each value too, which covers the types that are not known here.
 func (m *Plan) checkTypes() error {
-	products, inputs := m.products(), m.signature.Inputs
+	jobs, inputs := slices.Concat(m.earlier.from, m.earlier.fromAll), m.signature.Inputs
 	switch {
-	case len(products) == 0:
+	case len(jobs) == 0:
 		return nil
 	case m.Program != nil && (inputs == nil || inputs.Encode() == nil):
 		return fmt.Errorf("farm does not know the parameters of %s, which it needs for a stage: get the Program from Client.Build", m.Spec.Call)
 	case inputs == nil || inputs.TakesNothing():
 		return nil
 	}
-	parameters, err := inputs.Arguments(len(products))
+	parameters, err := inputs.Arguments(len(jobs))
 	if err != nil {
 		return fmt.Errorf("%s cannot be this stage: %w. Give it a parameter for each job that it follows item by item, and then a slice for each "+
 			"job whose results it takes together", m.Spec.Call, err)
 	}
-	for i, p := range products {
-		if p.typ == nil {
-			continue
+	for i, job := range jobs {
+		switch results, exact := resultsOf(job); {
+		case i >= len(m.earlier.from):
+			err = records.CheckAllFit(results, parameters[i], exact)
+		case results != nil:
+			err = records.CheckFit(results, parameters[i], exact)
 		}
-		if err := records.CheckFit(p.typ, parameters[i]); err != nil {
-			return fmt.Errorf("the results of job %s do not fit %s: %w. Let %[2]s take what that job returns: %[4]s", p.job, m.Spec.Call, err, p.typ.Name)
+		if err != nil {
+			return fmt.Errorf("the results of job %s do not fit %s: %w", job.Id, m.Spec.Call, err)
 		}
 	}
 	return nil

@@ -74,6 +74,8 @@ func ShowHidden(one Hidden, all []Hidden) string {
 	return fmt.Sprint(one.hidden, all[len(all)-1].hidden)
 }
 
+func PointToHidden(h *Hidden) int { return h.hidden }
+
 func Ignore(Hidden) {}
 
 // Resume fails once after it has saved its argument.
