@@ -70,6 +70,9 @@ func (w WaitReasons) withoutPause(t *TaskRecord) WaitReason {
 	if reason.Code == waiting.Draining && t.needsOwnAllocation() { // the client of these workers starts further ones
 		return WaitReason{Code: waiting.Busy, Text: "an allocation of its own"}
 	}
+	if reason.Code == waiting.Token && t.IsOfStage() { // see mayReceiveInputs
+		reason.Remedy += ", and to the earlier jobs whose results it gets"
+	}
 	return reason
 }
 

@@ -127,6 +127,30 @@ func TestForeignResultsStayAway(t *testing.T) {
 	s.wantOn("n1", "after-b", foldID("b"))
 }
 
+func TestForeignProductsStayAway(t *testing.T) {
+	s := newMachineState(t)
+	s.want(OK, "", &RaiseLevel{StagedJobs})
+	job := func(id, queue string, earlier ...EarlierJob) {
+		s.want(OK, s.admin, &OpenJob{ID: id, Earlier: earlier})
+		s.want(OK, s.admin, &Submit{ID: id + ".0", Job: id, Kind: Run, Inputs: 1, Options: &TaskOptions{Queue: queue, Span: Span{Count: 1}}})
+		s.want(OK, s.admin, &SealJob{ID: id, Inputs: 1})
+	}
+	s.want(OK, s.create(workerGrant("lab", allNames, []string{"lab"}), 0), machineUp("lab"))
+	s.want(OK, s.create(workerGrant("office", allNames, []string{"office"}), 0), machineUp("office"))
+	for _, name := range []string{"lab", "office"} {
+		job(name, name)
+		s.succeed(name + ".0")
+		job("each-"+name, "lab", EarlierJob{ID: name, Use: FromEach})
+		job("all-"+name, "lab", EarlierJob{ID: name, Use: FromAll})
+		job("after-"+name, "lab", EarlierJob{ID: name, Use: AfterAll})
+	}
+	s.wantOn("lab", "each-lab.0", "all-lab.0", "after-lab.0", "after-office.0")
+	s.wantOn("", "each-office.0", "all-office.0")
+	if why := s.state.WaitReasons().Of(s.state.Task("each-office.0")); !why.Stuck || !strings.Contains(why.Remedy, "earlier jobs") {
+		t.Errorf("the stage waits for %+v", why)
+	}
+}
+
 func TestMachinesEndWithTheirToken(t *testing.T) {
 	for _, revoke := range []bool{true, false} {
 		s := newMachineState(t)
