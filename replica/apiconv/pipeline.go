@@ -1,6 +1,8 @@
 package apiconv
 
 import (
+	"fmt"
+
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
@@ -44,6 +46,17 @@ func showStage(v *api.Job, x *scheduler.JobStage) {
 // seenBy selects the jobs that a token can read. nil stands for a token without limits.
 func seenBy(limited *scheduler.Token) func(*scheduler.Job) bool {
 	return func(j *scheduler.Job) bool { return limited == nil || limited.SeesJob(j.By) }
+}
+
+// ExplainJobAsDependency returns the refusal of a submission, with a better text if the task would wait for a job.
+func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *scheduler.Token, r scheduler.Result) scheduler.Result {
+	for _, id := range q.GetAfter() {
+		if j := s.Job(id); j != nil && seenBy(limited)(j) && s.Task(id) == nil {
+			r.Detail = fmt.Sprintf(`%s is a job, but a task waits only for tasks; start the work with "farm run --after" or "farm map --after", `+
+				`or first use "farm job wait %[1]s"`, id)
+		}
+	}
+	return r
 }
 
 // Stages returns api.Job.Stages.

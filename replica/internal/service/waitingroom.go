@@ -276,6 +276,9 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
+	if r.Code == scheduler.NotFound {
+		n.store.FSM.View(func(s *scheduler.State) { r = apiconv.ExplainJobAsDependency(s, c.GetSubmit(), c.Limited, r) })
+	}
 	n.refuse(c, r)
 }
 
