@@ -37,7 +37,14 @@ func (f commandFarm) testShownStages(t *testing.T) {
 	if failed := f.run(t, "", "task list --state failed -o {{.id}}").out; strings.Count(failed, "shown-") != 1 || !strings.Contains(failed, "shown-a.1") {
 		t.Errorf("the failed tasks are %q", failed)
 	}
-	f.run(t, "", "job remove shown-c").has(t, 0)
-	f.run(t, "", "job remove shown-b").has(t, 0)
-	f.run(t, "", "job remove shown-a").has(t, 0)
+	f.run(t, "1", "submit --after shown-c -").has(t, exitUsage, "shown-c is a job", `"farm job wait shown-c"`)
+	f.run(t, "", "job remove shown-a shown-b").has(t, exitRefused, `"farm job remove shown-c"`)
+
+	f.run(t, "", "queue pause shown").has(t, 0)
+	f.run(t, "", "job retry shown-a").has(t, 0)
+	f.run(t, "", "run --detach --id shown-d --from shown-a -- cat").has(t, 0)
+	if status := f.run(t, "", "status").out; strings.Count(status, "shown-a\trunning") != 1 || !strings.Contains(status, "shown-d\trunning") {
+		t.Errorf("the branches are not one pipeline: %s", status)
+	}
+	f.run(t, "", "job remove --cancel shown-a shown-d shown-b shown-c").has(t, 0)
 }

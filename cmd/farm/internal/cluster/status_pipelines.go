@@ -10,7 +10,7 @@ import (
 	"farm/tasks"
 )
 
-// maxStatusPipelines is the largest number of unfinished pipelines in the status.
+// maxStatusPipelines is the largest number of unfinished pipelines, or of their branches, in the status.
 const maxStatusPipelines = 5
 
 // readPipelines returns the stages of the newest pipelines that have not ended, and of the pipeline whose failure the status reports.
@@ -34,12 +34,13 @@ type pipelineList struct {
 	conn      *connect.Connection
 	pipelines [][]*tasks.Job
 	listed    map[string]bool // IDs of their jobs
+	branches  int             // number of the calls of merge
 }
 
 func (p *pipelineList) addUnfinished(ctx context.Context) error {
 	jobs, err := p.conn.Jobs(ctx, tasks.JobFilter{State: "running"})
 	for _, j := range jobs {
-		if err == nil && j.IsStage() && len(p.pipelines) < maxStatusPipelines {
+		if err == nil && j.IsStage() && p.branches < maxStatusPipelines {
 			err = p.add(ctx, j.ID)
 		}
 	}
@@ -66,9 +67,27 @@ func (p *pipelineList) add(ctx context.Context, job string) error {
 	if err != nil || len(j.Stages()) == 0 {
 		return err
 	}
-	for _, stage := range j.Stages() {
-		p.listed[stage.ID] = true
-	}
-	p.pipelines = append(p.pipelines, j.Stages())
+	p.merge(j.Stages())
 	return nil
+}
+
+// merge adds stages to the list. The branches of a pipeline share their earlier jobs, and so become one pipeline.
+func (p *pipelineList) merge(stages []*tasks.Job) {
+	isKnown := func(j *tasks.Job) bool {
+		return slices.ContainsFunc(stages, func(stage *tasks.Job) bool { return stage.ID == j.ID })
+	}
+	var merged []*tasks.Job
+	p.pipelines = slices.DeleteFunc(p.pipelines, func(other []*tasks.Job) bool {
+		isShared := slices.ContainsFunc(other, isKnown)
+		if isShared {
+			merged = append(merged, other...)
+		}
+		return isShared
+	})
+	for _, stage := range stages {
+		if !p.listed[stage.ID] {
+			p.listed[stage.ID], merged = true, append(merged, stage)
+		}
+	}
+	p.pipelines, p.branches = append(p.pipelines, merged), p.branches+1
 }
