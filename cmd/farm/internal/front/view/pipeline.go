@@ -7,6 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -67,15 +68,22 @@ func WaitsText(j *tasks.Job) string {
 }
 
 // MissingTexts returns texts such as "2 failed" for the work of a job that has ended without a result.
-func MissingTexts(j *tasks.Job) (texts []string) {
-	add := func(n uint64, what string) {
-		if n > 0 {
+func MissingTexts(j *tasks.Job) []string { return missingTexts(j, false) }
+
+// missingTexts is MissingTexts. With namesTasks it tells the counts of tasks from that of the skipped inputs.
+func missingTexts(j *tasks.Job, namesTasks bool) (texts []string) {
+	add := func(n uint64, namesTasks bool, what string) {
+		switch {
+		case n == 0:
+		case namesTasks:
+			texts = append(texts, fmt.Sprint(n, " ", present.Noun(n, "task"), " ", what))
+		default:
 			texts = append(texts, fmt.Sprint(n, " ", what))
 		}
 	}
-	add(j.FailedTasks(), "failed")
-	add(j.Skipped, "skipped")
-	add(j.Cancelled+j.FoldCancelled, "cancelled")
+	add(j.FailedTasks(), namesTasks, "failed")
+	add(j.Skipped, false, "skipped")
+	add(j.Cancelled+j.FoldCancelled, namesTasks, "cancelled")
 	return texts
 }
 
@@ -97,7 +105,8 @@ func StageProgress(j *tasks.Job) string {
 	if j.Reused > 0 {
 		parts = append(parts, fmt.Sprint(j.Reused, " reused"))
 	}
-	parts = append(parts, MissingTexts(j)...)
+	hasBatches := j.Inputs > j.Total
+	parts = append(parts, missingTexts(j, hasBatches)...)
 	if waits := WaitsText(j); waits != "" {
 		parts = append(parts, waits)
 	}
