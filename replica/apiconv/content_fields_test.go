@@ -42,6 +42,8 @@ var notCompared = map[string]string{
 	"JobSpec.fold_matches_keys": "the leader sets it, and a job of release 0.11 continues without it",
 	"JobSpec.leftovers":         "as in Work; the client refuses to discard the files of a job that keeps them",
 	"JobSpec.attached":          "the state has it apart from the body, see otherAttachments",
+	"JobSpec.input_type":        "it follows from the program",
+	"JobSpec.signature":         "it follows from the code, and a job of release 0.11 continues without it",
 }
 
 // A new field of Work or JobSpec must make a repeated ID a conflict or a warning, or have a reason not to.
