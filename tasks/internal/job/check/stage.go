@@ -18,8 +18,8 @@ const MaxEarlierJobs = 16
 
 // earlierJobs has the jobs that a stage of a pipeline names, as they were at its check.
 type earlierJobs struct {
-	from, fromAll []record.Job
-	cuts          map[uint64]bool // see WaitsApart
+	from, fromAll, after []record.Job
+	cuts                 map[uint64]bool // see WaitsApart
 }
 
 // findEarlier reads the earlier jobs of a stage, and gives it its inputs if it has none of its own.
@@ -48,7 +48,7 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 	if e.fromAll, err = m.readJobs(ctx, s.FromAll); err != nil {
 		return err
 	}
-	if _, err = m.readJobs(ctx, s.After); err != nil {
+	if e.after, err = m.readJobs(ctx, s.After); err != nil {
 		return err
 	}
 	own := *m.Map
@@ -86,6 +86,18 @@ func (m *Plan) readJobs(ctx context.Context, ids []string) (jobs []record.Job, e
 		jobs = append(jobs, job)
 	}
 	return jobs, nil
+}
+
+// CheckEarlierJobsOf returns ErrConflict if the stage continues a job that has followed other jobs with the same IDs. That
+// happens after the removal or the expiry of an earlier job.
+func (m *Plan) CheckEarlierJobsOf(stage record.Job) error {
+	for _, job := range slices.Concat(m.earlier.from, m.earlier.fromAll, m.earlier.after) {
+		if job.Created > stage.Created {
+			return fmt.Errorf(`%w: job %s has its results from a former job with the ID %s; use another ID for this stage, or first "farm job remove %[2]s"`,
+				conn.ErrConflict, stage.Id, job.Id)
+		}
+	}
+	return nil
 }
 
 // explainMissing returns the error for an ID that no job has.

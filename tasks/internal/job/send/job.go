@@ -133,6 +133,9 @@ func (j *Job) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := j.plan.CheckEarlierJobsOf(j.opened); err != nil {
+		return err
+	}
 	j.plan.Attachments.RecordSent(j.plan.ID)
 	j.keptSettings = j.opened.KeptSettings
 	j.prepareReuse()
