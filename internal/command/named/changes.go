@@ -113,12 +113,15 @@ func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
 			}
 		}
 	}
-	return reachable(own, backward), reachable(own, forward)
+	return reachable(backward, own), reachable(forward, own)
 }
 
-// reachable returns the commands to which some links lead from a start, without the start.
-func reachable(start commandID, links map[[2]commandID]bool) map[commandID]bool {
-	found := map[commandID]bool{start: true}
+// reachable returns the commands or jobs to which some links lead from the starts, without the starts.
+func reachable[T comparable](links map[[2]T]bool, starts ...T) map[T]bool {
+	found := map[T]bool{}
+	for _, start := range starts {
+		found[start] = true
+	}
 	for before := 0; before < len(found); {
 		before = len(found)
 		for link := range links {
@@ -127,7 +130,9 @@ func reachable(start commandID, links map[[2]commandID]bool) map[commandID]bool 
 			}
 		}
 	}
-	delete(found, start)
+	for _, start := range starts {
+		delete(found, start)
+	}
 	return found
 }
 
@@ -216,6 +221,10 @@ func (v *Visit) Replaced() string {
 	if v == nil {
 		return ""
 	}
+	const sentence = "job %s has replaced outputs of this command, such as %.200q"
+	if job, path := v.replacedInPipeline(v.pipeline()); job != "" {
+		return fmt.Sprintf(sentence, job, path)
+	}
 	overlaps := v.overlaps()
 	for _, job := range slices.Backward(v.ledger.Visits) {
 		o := overlaps[job.Job]
@@ -223,7 +232,7 @@ func (v *Visit) Replaced() string {
 			break
 		}
 		if o.others == 0 && len(o.paths) >= max(job.Inputs, 1) && v.ledger.ranAlone(job) {
-			return fmt.Sprintf("job %s has replaced outputs of this command, such as %.200q", job.Job, slices.Min(o.paths))
+			return fmt.Sprintf(sentence, job.Job, slices.Min(o.paths))
 		}
 	}
 	return ""

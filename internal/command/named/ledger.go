@@ -48,18 +48,21 @@ type visitRecord struct {
 	Job               string
 	Created           int64 // tells jobs with the same ID apart
 	Command, Programs commandID
-	Start, End        int64       // time in which it can have written; End is 0 until a client has seen the job again
-	Resumed           int64       // last start of a client while it had inputs to run
-	Checked           int64       // last start of a client, which has found its results up to date
-	Accepted          []string    // the patterns of the changes that its clients have ignored
-	Follows           []commandID // for a stage of a pipeline: the commands of its earlier jobs
-	Progress          uint64      // see progressOf
+	Start, End        int64    // time in which it can have written; End is 0 until a client has seen the job again
+	Resumed           int64    // last start of a client while it had inputs to run
+	Checked           int64    // last start of a client, which has found its results up to date
+	Accepted          []string // the patterns of the changes that its clients have ignored
+	EarlierJobs       []string // of a stage of a pipeline
+	Progress          uint64   // see progressOf
 	Inputs            int
 	Open              bool // it can run inputs after End, without a client
 }
 
 // isIdle reports whether the job has reused all its results.
 func (r visitRecord) isIdle() bool { return r.End == r.Start }
+
+// ranAt reports whether the job can have written a file at a time.
+func (r visitRecord) ranAt(at int64) bool { return r.Start < at && at <= r.End }
 
 // step describes all jobs with one command line.
 type step struct {
@@ -138,7 +141,7 @@ func (l *ledger) put(job visitRecord) {
 func (l *ledger) writer(at int64, maker commandID) (found visitRecord) {
 	for _, job := range slices.Backward(l.Visits) {
 		switch {
-		case at <= job.Start || at > job.End:
+		case !job.ranAt(at):
 		case maker == 0 || job.Programs == maker:
 			return job
 		case found.Job == "":

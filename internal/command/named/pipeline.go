@@ -2,42 +2,53 @@ package named
 
 import "slices"
 
-// The jobs of a pipeline run in one folder at the same time, so the ledger cannot tell which of them has written a file. It need
-// not: farm runs an input again whenever an earlier stage has run it, and an earlier stage cannot read what a later one writes.
+// The jobs of a pipeline run in one folder at the same time, so the ledger cannot tell which of them has written a file. Mostly it
+// need not: farm runs an input again whenever an earlier stage has run it, and an earlier stage cannot read what a later one writes.
+//
+// The exception is a job that has taken the place of a stage:
+//
+//	clean | analyse1 | total
+//	clean | analyse2 | total
+//	clean | analyse1 | total
+//
+// The third pipeline must not reuse the results of analyse1 if analyse2 has overwritten their files. Only the times can show that.
 
-// commandsOf returns the commands of some jobs, as far as they have visited the folder.
-func (l *ledger) commandsOf(jobs []string) (commands []commandID) {
-	for _, job := range jobs {
-		if c := l.visit(job).Command; c != 0 {
-			commands = append(commands, c)
+// pipeline describes the other jobs in the pipelines that have had the present command.
+type pipeline struct {
+	jobs    map[string]bool
+	all     map[commandID]bool // the commands of these jobs
+	inLine  map[commandID]bool // those that have run before or after it, and not on another branch
+	earlier map[commandID]bool // those that it follows now, also indirectly
+}
+
+func (v *Visit) pipeline() pipeline {
+	backward, forward, both := map[[2]string]bool{}, map[[2]string]bool{}, map[[2]string]bool{}
+	commands := map[string]commandID{}
+	var own []string
+	for _, job := range append(slices.Clip(v.ledger.Visits), v.record) {
+		commands[job.Job] = job.Command
+		if job.Command == v.record.Command {
+			own = append(own, job.Job)
+		}
+		for _, earlier := range job.EarlierJobs {
+			back, forth := [2]string{job.Job, earlier}, [2]string{earlier, job.Job}
+			backward[back], forward[forth], both[back], both[forth] = true, true, true, true
 		}
 	}
-	return commands
-}
-
-// pipeline has the commands that have been in a pipeline with the present one.
-type pipeline struct {
-	earlier map[commandID]bool // those that it follows, also indirectly
-	all     map[commandID]bool
-}
-
-// pipeline returns the other commands in the pipelines of the present one.
-func (v *Visit) pipeline() pipeline {
-	own := v.record.Command
-	links := map[[2]commandID]bool{}
-	for _, earlier := range v.record.Follows { // the past can have had other earlier stages
-		links[[2]commandID{own, earlier}] = true
-	}
-	both := map[[2]commandID]bool{}
-	for _, job := range append(slices.Clip(v.ledger.Visits), v.record) {
-		for _, earlier := range job.Follows {
-			both[[2]commandID{job.Command, earlier}], both[[2]commandID{earlier, job.Command}] = true, true
-			if job.Command != own {
-				links[[2]commandID{job.Command, earlier}] = true
+	commandsOf := func(sets ...map[string]bool) map[commandID]bool {
+		found := map[commandID]bool{}
+		for _, jobs := range sets {
+			for job := range jobs {
+				if c := commands[job]; c != 0 { // otherwise it has not visited the folder
+					found[c] = true
+				}
 			}
 		}
+		return found
 	}
-	return pipeline{earlier: reachable(own, links), all: reachable(own, both)}
+	jobs := reachable(both, own...)
+	return pipeline{jobs: jobs, all: commandsOf(jobs), inLine: commandsOf(reachable(backward, own...), reachable(forward, own...)),
+		earlier: commandsOf(reachable(backward, v.record.Job))}
 }
 
 // explains reports whether the last change of a file is no reason to doubt the results of a stage: the pipeline has
@@ -50,4 +61,38 @@ func (p pipeline) explains(e *entry, own commandID) bool {
 	isRemovedProduct := e.Stamp == 0 && slices.ContainsFunc(e.Owners, isMember)
 	isProduct := !e.Handmade && (isMember(e.Command) || isRemovedProduct)
 	return isProduct || slices.ContainsFunc(e.Followers, func(c commandID) bool { return p.earlier[c] })
+}
+
+// replacedInPipeline returns a job that may have overwritten an unnamed output of the command, and that file. It returns "" if
+// there is none, or if the command has never been in a pipeline.
+func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
+	if len(p.all) == 0 {
+		return "", ""
+	}
+	own := slices.DeleteFunc(slices.Clone(v.ledger.Visits), func(r visitRecord) bool { return r.Command != v.record.Command || r.isIdle() })
+	for _, rival := range slices.Backward(v.ledger.Visits) {
+		isOwn := rival.Command == v.record.Command
+		if isOwn && !rival.Open { // an unfinished job has not written all files again
+			break
+		}
+		isOtherBranch := p.jobs[rival.Job] && !v.ledger.ranAlone(rival)
+		if isOwn || rival.isIdle() || p.inLine[rival.Command] || isOtherBranch {
+			continue
+		}
+		for name, e := range v.ledger.Files {
+			isUnnamed := e.Printed == 0 && !e.Grown && !slices.Contains(e.Followers, v.record.Command) && !v.ignored.match(name)
+			if isUnnamed && rival.ranAt(e.Changed) && (path == "" || name < path) && slices.ContainsFunc(own, e.changedDuring) {
+				path = name
+			}
+		}
+		if path != "" {
+			return rival.Job, path
+		}
+	}
+	return "", ""
+}
+
+// changedDuring reports whether the file has appeared, or lost one of its earlier contents, while a job ran.
+func (e *entry) changedDuring(job visitRecord) bool {
+	return job.ranAt(e.Seen) || slices.ContainsFunc(e.Past, func(p pastContent) bool { return job.ranAt(p.Until) })
 }

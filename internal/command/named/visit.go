@@ -102,10 +102,10 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	v.ledger = readLedger()
 	now := time.Now().UnixNano()
 	v.record = visitRecord{Job: job.ID, Command: hashCommand(job.Line), Programs: programsIn(words), Start: now, Resumed: now, Checked: now, Open: true}
-	v.record.Follows = v.ledger.commandsOf(job.Follows)
+	v.record.EarlierJobs = job.Follows
 	if job.IsRetry {
 		earlier := v.ledger.visit(job.ID)
-		v.record.Command, v.record.Programs, v.record.Follows = earlier.Command, earlier.Programs, earlier.Follows
+		v.record.Command, v.record.Programs, v.record.EarlierJobs = earlier.Command, earlier.Programs, earlier.EarlierJobs
 	}
 	v.catchUp(find)
 	v.update(s, now)
