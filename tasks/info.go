@@ -562,6 +562,8 @@ type Job struct {
 	// Cancelled is the number of cancelled tasks among Failed, and FoldCancelled the same for FoldFailed. A farm
 	// counts them from feature level 3.
 	Cancelled, FoldCancelled uint64
+	// Cancelling reports that the job is cancelled, but that some of its tasks have not ended.
+	Cancelling bool
 	// Incomplete is empty if the job has received the end of its input. Otherwise it is a sentence
 	// that says so, and how to continue the job. Such a job does not succeed.
 	Incomplete string
@@ -641,7 +643,7 @@ func newJob(j *api.Job) *Job {
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: record.JobOf(j).Incomplete,
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
-	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
+	job.Cancelled, job.FoldCancelled, job.Cancelling = j.GetCancelled(), j.GetFoldCancelled(), j.GetCancelling()
 	job.Concurrency, job.Attendance = int(j.GetConcurrency()), Attendance(j.GetAttendance())
 	job.DiscardedFiles, job.MoreDiscarded = j.GetDiscardedFiles(), j.GetMoreDiscarded()
 	job.StopAfter, job.Stopped, job.StoppedAt = int(j.GetStopAfter()), j.GetStopped(), j.GetStoppedAt()

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -71,8 +72,33 @@ func TestPipelineOnAFarmOfItsOwn(t *testing.T) {
 	r.prints(t, "0 1 0 2 0 3\n")
 	r.lacks(t, "the local farm stops", "warning")
 
+	// The workers have the environment of the pipe, and end with it.
+	writeScript(t, f.dir, "env/bin/own", "#!/bin/sh\ncat\n")
+	writeTree(t, f.dir, map[string]string{"env/pyvenv.cfg": ""})
+	r = f.shell(t, `PATH=$PWD/env/bin:$PATH; farm run --detach -- true | farm run --detach --from - -- own`)
+	r.has(t, 0, "the local farm stops")
+	r.lacks(t, "warning")
+
 	// The subshell keeps the pipe open, and the variable has no command that could take the farm over.
 	f.shell(t, `A=$(farm run --detach --grid n=1,2 -- echo {n}) && (farm run --detach --from $A -- cat; true) | farm run --from-all - -- cat`).prints(t, "1\n2\n")
+}
+
+// The earlier jobs would otherwise run ahead of a repeated pipe, at the next start of the farm.
+func TestFailedPipeLeavesNoWorkInAFarmOfItsOwn(t *testing.T) {
+	tier.Nightly(t)
+	t.Parallel()
+	needSandbox(t)
+	needTools(t, "bash")
+	f := commandFarm{t.TempDir()}
+	const slow = `farm run --detach --id first --grid n=0,x,1000 -- sleep {n} | farm run --detach --id second --from - -- cat | `
+	const states = "for j in first second; do farm job wait $j; farm job show -o {{.state}} $j; done"
+	f.shell(t, slow+"farm run --from - -- cat").has(t, 1, "has failed in job first (sleep '{n}')", "cancelled the earlier jobs first, second of the pipe")
+	f.shell(t, states).prints(t, "cancelled\ncancelled\n")
+	f.shell(t, slow+"farm run --from - -- ./misspelt").has(t, exitUsage, "cancelled the earlier jobs first, second of the pipe")
+	f.shell(t, "{ sleep 1; farm run --detach --id unread -- true; } | true; farm job show unread").has(t, 1, "submits no job", "there is no job unread")
+
+	// A job in a variable is the user's to cancel.
+	f.shell(t, `farm run --from $(farm run --detach --id third -- sleep 1000) -- ./misspelt`).has(t, exitUsage, `"farm job cancel third"`)
 }
 
 func TestStageContinuesAHeldJob(t *testing.T) {
@@ -95,7 +121,7 @@ func TestPipelines(t *testing.T) {
 	for name, test := range map[string]func(commandFarm, *testing.T){
 		"Repair": commandFarm.testRepairOfPipeline, "Inputs": commandFarm.testInputsOfStages, "Functions": commandFarm.testFunctionStages,
 		"Refusals": commandFarm.testRefusedStages, "Retry": commandFarm.testRetryOfPipeline, "Interrupt": commandFarm.testInterruptedPipeline,
-		"Here": commandFarm.testPipelineHere,
+		"Here": commandFarm.testPipelineHere, "OtherStageHere": commandFarm.testOtherStageHere, "ReturningID": commandFarm.testReturningID,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,6 +162,9 @@ func (f commandFarm) testInputsOfStages(t *testing.T) {
 	if got := readFileIn(t, f.dir, "out/sub/y"); got != "2\n" {
 		t.Errorf("out/sub/y has %q", got)
 	}
+	const ownFile = `farm run --detach --files 'raw/*' -- true {} | farm run --from - %s -- tail -n 1 {}`
+	f.shell(t, fmt.Sprintf(ownFile, "")).has(t, 1, "--attach {}")
+	f.shell(t, fmt.Sprintf(ownFile, "--attach {}")).prints(t, "1\n2\n3\n")
 	f.shell(t, `farm run --from sheet --preview -- plot {sample}`).prints(t, "plot x\nplot y\n")
 	f.shell(t, `farm run --from-all sheet --grid k=a,b --shell -- 'echo {k} $(cat *.made -)'`).prints(t, "a 1 2 1 2\nb 1 2 1 2\n")
 	f.shell(t, `echo sheet | farm run --after - --shell -- 'ls; cat; echo once'`).prints(t, "once\n")
@@ -249,6 +278,38 @@ func (f commandFarm) testPipelineHere(t *testing.T) {
 	f.shell(t, waiting).has(t, exitRefused, `"farm job cancel `+old+`"`)
 	f.shell(t, "farm run --here --detach --queue twice --from "+old+" -- cat").has(t, 0)
 	f.shell(t, "farm job cancel "+old+" && "+waiting).has(t, 0)
+}
+
+// Two scripts for the second stage write the same files, which their lines do not name.
+func (f commandFarm) testOtherStageHere(t *testing.T) {
+	writeScript(t, f.dir, "up", "#!/bin/sh\necho +$(cat) >$1.out\n")
+	writeScript(t, f.dir, "down", "#!/bin/sh\necho -$(cat) >$1.out\n")
+	writeScript(t, f.dir, "sum", "#!/bin/sh\necho $1 $(cat *.out)\n")
+	for i, c := range []struct{ script, want, reused string }{
+		{"up", "+1 +2 +3", "computed 3"}, {"down", "-1 -2 -3", "reused 3 inputs"}, {"up", "+1 +2 +3", "reused 3 inputs"},
+	} {
+		r := f.shell(t, fmt.Sprintf(`farm run --here --detach --reuse --files 'raw/*' -- ./clean {} |
+			farm run --here --detach --reuse --from - -- ./%s {/} | farm run --here --reuse --from-all - -- ./sum %d`, c.script, i))
+		r.prints(t, fmt.Sprintln(i, c.want))
+		r.has(t, 0, c.reused)
+	}
+
+	// A job that nobody waits for would write its files beside those of a repeated pipe.
+	const waiting = `farm queue pause idle >&2; farm run --here --detach --id idle --queue idle --grid n=1 -- touch {n} | `
+	f.shell(t, waiting+"farm run --from - -- cat").has(t, exitUsage, "cancelled the earlier job idle")
+	f.shell(t, waiting+"farm run --here --detach --from - -- cat").has(t, 0)
+	f.shell(t, "echo idle | farm run --from - -- cat").has(t, exitUsage, `"farm job cancel idle"`)
+}
+
+func (f commandFarm) testReturningID(t *testing.T) {
+	const pipeline = `farm run --detach --id source --grid n=1 -- echo %s {n} | farm run --id sink --from - -- cat`
+	f.shell(t, fmt.Sprintf(pipeline, "old")+" && farm job remove source").prints(t, "old 1\n")
+	r := f.shell(t, fmt.Sprintf(pipeline, "new"))
+	r.has(t, exitRefused, `"farm job remove sink"`)
+	if r.out != "" {
+		t.Errorf("a stale result: %q", r.out)
+	}
+	f.shell(t, "farm job remove sink && "+fmt.Sprintf(pipeline, "new")).prints(t, "new 1\n")
 }
 
 func TestStageNeedsTheNewestLevel(t *testing.T) {

@@ -47,6 +47,7 @@ type Connector struct {
 	Subjects []string
 
 	hasPassedOn bool // see PassOn
+	follows     bool // see FollowPipe
 }
 
 // New returns a Connector that writes its messages to streams.
@@ -76,6 +77,9 @@ func (c *Connection) Close() {
 
 // StartedFarm reports whether this command has started the farm, whose workers then have its environment.
 func (c *Connection) StartedFarm() bool { return c.local }
+
+// IsTemporary reports whether the farm ends with the commands that use it.
+func (c *Connection) IsTemporary() bool { return c.holds }
 
 // LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that runs until it is
 // stopped calls it, because a command that starts this farm waits for all claims before it ends.
@@ -262,9 +266,9 @@ func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
 }
 
 // WarnLocalFarmStops tells the user that unfinished work stops with a local farm that this
-// command started.
+// command or its pipe has started.
 func (f *Connector) WarnLocalFarmStops(conn *Connection) {
-	if conn.local {
+	if conn.local || (conn.holds && f.follows) {
 		f.io.Message("the local farm stops with this command; the work continues when a farm runs in this folder again")
 	}
 }

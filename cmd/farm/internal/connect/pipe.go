@@ -5,6 +5,8 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"farm/internal/base/sys/filelock"
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
@@ -50,6 +52,7 @@ func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() err
 	if err != nil { // Connect starts the farm, or reports the error
 		return func() {}, nil
 	}
+	f.follows = true
 	return attached.Release, nil
 }
 
@@ -57,6 +60,17 @@ func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() err
 func (f *Connector) IsFollowed() bool {
 	out := pipeOf(f.io.OutFile())
 	return out != nil && filelock.IsHeld(out)
+}
+
+// IsUnread reports whether standard output is a pipe whose reader has ended.
+func (f *Connector) IsUnread() bool {
+	out := pipeOf(f.io.OutFile())
+	if out == nil {
+		return false
+	}
+	state := []unix.PollFd{{Fd: int32(out.Fd()), Events: unix.POLLOUT}}
+	_, err := unix.Poll(state, 0)
+	return err == nil && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 }
 
 // PassOn ends the standard output of a command that IsFollowed, and lets the next command take over its local farm.

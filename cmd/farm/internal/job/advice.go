@@ -23,8 +23,7 @@ func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o 
 	a.tellEarlierResults(ctx, conn, o)
 	a.warnOfOverwriting(ctx, conn, o)
 	_, setsPath := o.Env["PATH"]
-	hasOtherWorkers := !conn.StartedFarm() || o.hasFleet()
-	if len(o.Command) > 0 && !o.Here && !setsPath && hasOtherWorkers {
+	if len(o.Command) > 0 && !o.Here && !setsPath && !o.hasOwnWorkers(conn) {
 		work.WarnOfEnvironment(a.io, o.Command, o.Shell || o.Bash)
 	}
 	a.tellFewerSlots(ctx, conn, o, total)
@@ -93,7 +92,7 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 // adviseEarlyEnd tells the user whether the job still runs after an error of its map, and how to continue the job.
 func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, run *tasks.MapRun, err error) {
 	switch submitted, _ := run.Progress(); {
-	case ctx.Err() != nil && a.adviseEndOfStage(ctx, conn, run.ID):
+	case ctx.Err() != nil && a.fleet == nil && a.adviseEndOfStage(ctx, conn, run.ID):
 	case detached(ctx):
 		a.tellDetached(ctx, conn, run.ID)
 	case errors.Is(context.Cause(ctx), syscall.EPIPE):

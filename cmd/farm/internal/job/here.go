@@ -68,7 +68,7 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 	if len(o.Command) == 0 {
 		return inputs
 	}
-	s := work.Surroundings{Env: o.Env, Here: o.Here, Shell: o.Shell, Bash: o.Bash, OwnWorkers: conn.StartedFarm() && !o.hasFleet(), Slurm: o.slurm.Used, Reuse: o.Reuse,
+	s := work.Surroundings{Env: o.Env, Here: o.Here, Shell: o.Shell, Bash: o.Bash, OwnWorkers: o.hasOwnWorkers(conn), Slurm: o.slurm.Used, Reuse: o.Reuse,
 		OwnAllocation: o.ownAllocation, IsAwaited: !o.detach}
 	check := work.WarnOfVariables(a.io, o.Command, s)
 	if inputs == nil {
@@ -97,12 +97,21 @@ func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *
 		path = o.findUnsent(*results.firstFailure)
 	}
 	switch {
+	case path != "" && len(o.From) > 0 && isInput(path, results.firstFailure.Input):
+		a.io.Message("a stage gets the products of an input, but not the file %q itself: read the earlier output from standard input, "+
+			"or send that file too with --attach {}", path)
 	case path != "":
 		a.io.Message("%q exists here, but not in the private folder of the run: --here runs the command in your folder, and %s sends a copy",
 			path, console.Visible(argv.Quote([]string{"--file", fileValue(path)})))
 	case results.missedFile:
 		work.TellOfPrivateFolder(a.io, o.kind())
 	}
+}
+
+// isInput reports whether an input is a clean path.
+func isInput(path string, input json.RawMessage) bool {
+	var text string
+	return json.Unmarshal(input, &text) == nil && filepath.Clean(text) == path
 }
 
 // fileValue returns the value of --file with which a run finds a file under its relative path.

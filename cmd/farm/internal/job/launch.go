@@ -26,7 +26,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 }
 
 // runJob has the steps of a job in their order. Messages that only advise the user are in advice.go.
-func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) error {
+func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (err error) {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	o.stopReading = stop
@@ -47,11 +47,18 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	defer results.discard()
 	ctx = o.withOwnFiles(ctx, results.file)
 
-	conn, err := a.connectFor(ctx, o, src, &in)
+	conn, err := a.connectFor(ctx, o)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	defer func() { a.leaveEarlierJobs(ctx, conn, o, err) }()
+	if o.detach && a.farm.IsUnread() { // as after a misspelt flag; the repeated pipe would run all inputs a second time
+		return cmdline.UsageErrorf("%s: the next command of the pipe has ended, so this one submits no job", o.verb)
+	}
+	if err := a.checkAtFarm(ctx, conn, o, src, &in); err != nil {
+		return err
+	}
 	a.tellOfIdleSpeculation(&o.Map)
 	if len(o.hosts) > 0 {
 		fleet, err := a.startHosts(ctx, conn, o)
@@ -125,9 +132,8 @@ func (o *jobOptions) mayEditInputs() bool {
 	return o.InputFiles != nil && outErr == nil && inErr == nil && os.SameFile(out, in)
 }
 
-// connectFor connects to the farm of a job, and makes the checks that need its namespaces or its earlier jobs. It counts the
-// inputs that come from there.
-func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source, in *datafile.Inputs) (*connect.Connection, error) {
+// connectFor connects to the farm of a job.
+func (a *actions) connectFor(ctx context.Context, o *jobOptions) (*connect.Connection, error) {
 	a.farm.Subjects = append(a.farm.Subjects, o.earlierJobs()...)
 	if !o.hasFleet() { // otherwise -j counts their slots too
 		a.farm.LeastSlots = o.Concurrency
@@ -142,6 +148,11 @@ func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source
 		conn.Close()
 		return nil, cmdline.UsageErrorf(`%s: --no-sandbox applies to the workers that this command starts, but the farm runs already; give the flag to "farm dev" or "farm worker"`, o.verb)
 	}
+	return conn, nil
+}
+
+// checkAtFarm makes the checks that need the namespaces or the earlier jobs of a job. It counts the inputs that come from the farm.
+func (a *actions) checkAtFarm(ctx context.Context, conn *connect.Connection, o *jobOptions, src work.Source, in *datafile.Inputs) (err error) {
 	if src.ImportsNamespaces() {
 		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")
 	}
@@ -151,9 +162,5 @@ func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source
 	if err == nil && o.check != nil {
 		err = o.check(ctx, conn)
 	}
-	if err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return conn, nil
+	return err
 }

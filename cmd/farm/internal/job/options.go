@@ -42,7 +42,8 @@ type jobOptions struct {
 	stopReading func() // ends a read of the inputs that waits for a pipe
 	endedEarly  bool   // the map has not come to its end, so it has decided itself what becomes of the job
 
-	newID string // without --id: the ID for a new job, if joinRunning has chosen one
+	pipedJob string // the ID on standard input, or ""
+	newID    string // without --id: the ID for a new job, if joinRunning has chosen one
 
 	addr   string
 	detach bool
@@ -119,6 +120,12 @@ func (o *jobOptions) validate() error {
 		return err
 	}
 	return cmdline.CheckOptions(o.verb, &o.Map)
+}
+
+// hasOwnWorkers reports whether all workers have the environment of the command, because it or the first command of its pipe has
+// started their farm.
+func (o *jobOptions) hasOwnWorkers(conn *connect.Connection) bool {
+	return !o.hasFleet() && (conn.StartedFarm() || (o.pipedJob != "" && conn.IsTemporary()))
 }
 
 // kind returns the kind of the job's work.

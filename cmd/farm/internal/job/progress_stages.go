@@ -86,6 +86,9 @@ type stageNotes struct {
 // stageNotesEvery is the least time between two such lines, unless a stage has ended.
 const stageNotesEvery = time.Minute
 
+// quietStart is the time before the first such line, so a short pipeline has none.
+const quietStart = 3 * time.Second
+
 // due reports whether the stages need a line. told then has it.
 func (n *stageNotes) due(stages []*tasks.Job, now time.Time) bool {
 	var parts []string

@@ -69,6 +69,7 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func(), err error) {
 	read := func() error {
 		id, err := a.readID(ctx, o.verb)
+		o.pipedJob = id
 		for _, jobs := range [][]string{o.From, o.FromAll, o.After} {
 			for i := range jobs {
 				if jobs[i] == piped {
@@ -115,7 +116,7 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 		return "", cmdline.UsageErrorf("%s: standard input has no ID of a job, so nothing runs; the command before this one must succeed, with --detach", verb)
 	case len(words) > 1 || strings.HasPrefix(words[0], "{"):
 		return "", cmdline.UsageErrorf("%s: standard input must have only the ID of one job, but begins with %s; "+
-			"the command before this one needs --detach, without --json", verb, names.Quote(strings.TrimSpace(string(data))))
+			"the command before this one needs --detach, without --json or --preview", verb, names.Quote(strings.TrimSpace(string(data))))
 	default:
 		return words[0], nil
 	}
@@ -130,7 +131,7 @@ func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *j
 		}
 		if o.hasFleet() && j.Finished.IsZero() {
 			return cmdline.UsageErrorf(`%s: the workers of %s would serve only this stage, but job %s has not ended. Start "farm worker %[2]s" for the whole `+
-				`pipeline and leave the flag out here, or first wait with "farm job wait %[3]s"`, o.verb, o.slurm.FleetFlag(), id)
+				`pipeline and leave the flag out here, or run the earlier stages to their end first`, o.verb, o.slurm.FleetFlag(), id)
 		}
 		if i == 0 && len(o.From) > 0 {
 			in.Total = int64(j.Inputs)

@@ -1,12 +1,15 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/front/console"
 	"farm/internal/base/text"
 	"farm/internal/base/text/present"
 	"farm/tasks"
@@ -24,8 +27,15 @@ func skippedError(ctx context.Context, conn *connect.Connection, stage string, p
 	case errors.Is(cause, tasks.ErrCancelled):
 		return fmt.Errorf("job %s lacks results, because %s was cancelled in job %s; %s", stage, describeFailed(cause), job, retry)
 	}
+	if j, err := conn.InspectJob(ctx, job); err == nil { // a generated ID does not tell the user which stage it is
+		job += " (" + console.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
+	}
+	reason := failureText(cause.Err)
+	if cause.Err != nil && cause.Err.Kind == "exit" { // its message has that word
+		reason = cause.Err.Message
+	}
 	return fmt.Errorf("job %s lacks results, because %s has failed in job %s: %s\nAfter a repair, repeat the pipeline. After a passing fault, %s",
-		stage, describeFailed(cause), job, strings.TrimSpace(failureText(cause.Err)), retry)
+		stage, describeFailed(cause), job, strings.TrimSpace(reason), retry)
 }
 
 // describeFailed names what has failed, with the value of an input.
@@ -56,42 +66,73 @@ func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
 	j, err := conn.InspectJob(ctx, id)
-	if err != nil || !j.IsStage() {
+	if err != nil || !j.IsStage() || j.Incomplete != "" {
 		return false
 	}
-	if j.Incomplete == "" && isDetached {
+	if isDetached {
 		a.io.Message(`job %s continues with its pipeline whenever the farm runs; "farm job results %[1]s" prints its results`, id)
-		return true
-	}
-	if j.Incomplete == "" {
+	} else {
 		a.io.Message(`cancelled job %s; "farm job retry %[1]s" continues it`, id)
 	}
-	a.tellStillRunning(j)
-	return j.Incomplete == ""
+	return true
 }
 
-// tellStillRunning names the earlier jobs of a stage that go on without its command.
-func (a *actions) tellStillRunning(j *tasks.Job) {
-	var ids []string
-	for _, stage := range connect.StagesBefore(j) {
-		if stage.Finished.IsZero() {
-			ids = append(ids, stage.ID)
+// leaveEarlierJobs deals with the earlier jobs that have not ended when the command of a stage ends, with the error failure or nil.
+//
+// Usually they go on, and the command names them. But after Ctrl-C or an error, the user will repeat the pipe. So the command cancels
+// the jobs of a pipe that would then be in the way: on a local farm that stops now, they would run ahead of the new jobs at
+// its next start, and with --here they would write the same files. A job that another stage waits for always goes on.
+func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, o *jobOptions, failure error) {
+	if detached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (o.detach && failure == nil) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	var running, cancelled []string
+	for _, id := range o.earlierJobs() {
+		j, err := conn.InspectJob(ctx, id)
+		if err != nil { // the map itself has reported it
+			continue
+		}
+		for _, earlier := range slices.Backward(append(connect.StagesBefore(j), j)) {
+			if !goesOn(earlier) || slices.Contains(running, earlier.ID) {
+				continue
+			}
+			isAwaited := slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {
+				return goesOn(later) && !slices.Contains(cancelled, later.ID) && slices.Contains(slices.Concat(later.Earlier()), earlier.ID)
+			})
+			if failure != nil && id == o.pipedJob && (conn.IsTemporary() || earlier.Folder != "") && !isAwaited {
+				a.cancelJob(ctx, conn, earlier.ID)
+				cancelled = slices.Insert(cancelled, 0, earlier.ID)
+			} else {
+				running = slices.Insert(running, 0, earlier.ID)
+			}
 		}
 	}
-	if len(ids) > 0 {
-		a.io.Message(`still running in the farm: the earlier %s %s; "farm job cancel %s" ends that work`,
-			present.Noun(len(ids), "job"), strings.Join(ids, ", "), strings.Join(ids, " "))
+	list := func(ids []string) string { return present.Noun(len(ids), "job") + " " + strings.Join(ids, ", ") }
+	if len(cancelled) > 0 {
+		a.io.Message("cancelled the earlier %s of the pipe", list(cancelled))
+	}
+	if len(running) > 0 {
+		where := "still running in the farm"
+		if conn.IsTemporary() {
+			where = "to be continued when a farm runs in this folder"
+		}
+		a.io.Message(`%s: the earlier %s; "farm job cancel %s" ends that work`, where, list(running), strings.Join(running, " "))
 	}
 }
 
-// tellOfPipeline reports at the end of a stage what the jobs of its pipeline have reused, and which of them still run.
+// goesOn reports whether a job has neither ended nor begun to end.
+func goesOn(j *tasks.Job) bool { return j.Finished.IsZero() && !j.Cancelling && j.Stopped == "" }
+
+// tellOfPipeline reports at the end of a stage what the jobs of its pipeline have reused.
 func (a *actions) tellOfPipeline(ctx context.Context, conn *connect.Connection, id string) {
 	j, err := conn.InspectJob(ctx, id)
 	if err != nil { // the map itself reports a farm that does not answer
 		return
 	}
 	for _, stage := range append(connect.StagesBefore(j), j) {
-		if stage.Reuse {
+		if stage.Reuse && (stage.ID == id || !stage.Finished.IsZero()) {
 			a.io.Message("job %s: reused %s", stage.ID, reuseText(stage))
 		}
 		if stage.Reused > 0 && stage.ID != id {
@@ -101,5 +142,4 @@ func (a *actions) tellOfPipeline(ctx context.Context, conn *connect.Connection, 
 	if j.Reused > 0 {
 		a.warnOfRefresh(ctx, conn, id)
 	}
-	a.tellStillRunning(j)
 }

@@ -34,6 +34,7 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 		notes := map[string]*stuckNotes{} // by job
 		late := stragglerNotes{}
 		var plain stageNotes
+		begun := time.Now()
 		for pause := jobAskEvery / 4; ; pause = jobAskEvery {
 			select {
 			case <-time.After(pause):
@@ -50,7 +51,7 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 			}
 			w.last.Store(j)
 			stages := append(connect.StagesBefore(j), j)
-			if len(stages) > 1 && !a.io.CanReplaceLine() && plain.due(stages, time.Now()) {
+			if len(stages) > 1 && !a.io.CanReplaceLine() && time.Since(begun) > quietStart && plain.due(stages, time.Now()) {
 				a.io.Message("%s", console.Visible(plain.told))
 			}
 			for _, stage := range stages {
