@@ -94,11 +94,11 @@ func TestFailedPipeLeavesNoWorkInAFarmOfItsOwn(t *testing.T) {
 	const states = "for j in first second; do farm job wait $j; farm job show -o {{.state}} $j; done"
 	f.shell(t, slow+"farm run --from - -- cat").has(t, 1, "has failed in job first (sleep '{n}')", "cancelled the earlier jobs first, second of the pipe")
 	f.shell(t, states).prints(t, "cancelled\ncancelled\n")
-	f.shell(t, slow+"farm run --from - -- ./misspelt").has(t, exitUsage, "cancelled the earlier jobs first, second of the pipe")
+	f.shell(t, slow+"farm run --from - -- echo {misspelt}").has(t, exitUsage, "cancelled the earlier jobs first, second of the pipe")
 	f.shell(t, "{ sleep 1; farm run --detach --id unread -- true; } | true; farm job show unread").has(t, 1, "submits no job", "there is no job unread")
 
 	// A job in a variable is the user's to cancel.
-	f.shell(t, `farm run --from $(farm run --detach --id third -- sleep 1000) -- ./misspelt`).has(t, exitUsage, `"farm job cancel third"`)
+	f.shell(t, `farm run --from $(farm run --detach --id third --grid n=1000 -- sleep {n}) -- echo {misspelt}`).has(t, exitUsage, `"farm job cancel third"`)
 }
 
 func TestStageContinuesAHeldJob(t *testing.T) {
@@ -162,6 +162,9 @@ func (f commandFarm) testInputsOfStages(t *testing.T) {
 	if got := readFileIn(t, f.dir, "out/sub/y"); got != "2\n" {
 		t.Errorf("out/sub/y has %q", got)
 	}
+	const build = `farm run --detach --shell -- '{ echo "#!/bin/sh"; echo "echo \$1"; } >tool; chmod +x tool' | farm run --from-all - --grid k=a,b -- %s {k}`
+	f.shell(t, fmt.Sprintf(build, "./tool")).prints(t, "a\nb\n")
+	f.shell(t, fmt.Sprintf(build, "./misspelt")).has(t, 1, "./misspelt")
 	const ownFile = `farm run --detach --files 'raw/*' -- true {} | farm run --from - %s -- tail -n 1 {}`
 	f.shell(t, fmt.Sprintf(ownFile, "")).has(t, 1, "--attach {}")
 	f.shell(t, fmt.Sprintf(ownFile, "--attach {}")).prints(t, "1\n2\n3\n")

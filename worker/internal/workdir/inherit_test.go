@@ -25,6 +25,9 @@ func TestCommonFilesArriveOnce(t *testing.T) {
 	if files := outputs(t, report); len(files) != 1 || files["index/a"] != "changed" {
 		t.Errorf("the call has created %v", files)
 	}
+	if name := first.Removed(); name != "" {
+		t.Errorf("%s counts as a removed file of the user", name)
+	}
 	first.Release()
 	again, err := r.Take(nil, c.Common...)
 	must(t, err, again.Prepare(t.Context(), c))

@@ -9,12 +9,15 @@ import (
 // maxExamined is the number of input files, and of shared files, that Removed examines.
 const maxExamined = 16
 
-// Removed returns the name of one file or folder of Prepare that the call has removed, or "" if it finds none.
+// Removed returns the name of one attached file or folder that the call has removed, or "" if it finds none.
 func (f *Folder) Removed() string {
 	for _, all := range []map[string]*placed{f.input, f.shared} {
 		examined := 0
-		for name := range all {
-			if _, err := stampAt(unix.AT_FDCWD, f.path+"/"+name); errors.Is(err, unix.ENOENT) && name != stdinName {
+		for name, p := range all {
+			if p.origin != nil || name == stdinName { // the user has no such file
+				continue
+			}
+			if _, err := stampAt(unix.AT_FDCWD, f.path+"/"+name); errors.Is(err, unix.ENOENT) {
 				return name
 			}
 			examined++

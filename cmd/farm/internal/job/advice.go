@@ -72,10 +72,13 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 	if j, err := conn.JobHandle(job).Get(ctx); err == nil && j.State == "failed" { // it had ended before
 		state = "has failed"
 	}
-	if o.display.failure != nil {
+	switch {
+	case o.display.failure != nil:
 		o.display.failure(input)
 		a.io.Message("job %s %s", job, state)
-	} else {
+	case o.getsProducts: // the function has not got the value of the input
+		a.io.Message("%s failed; job %s %s", describeFailed(input), job, state)
+	default:
 		a.io.Message("%s failed, with the value %s; job %s %s", text.Input(input.Position), shortenText(string(input.Input)), job, state)
 	}
 	if o.withInputs {

@@ -87,6 +87,10 @@ func (r *resultFile) report(o tasks.InputResult) {
 		r.io.Message("input %d was cancelled; its value is %s", failure.Position, shortenText(string(failure.Input)))
 	case isSkip(failure):
 		r.io.Message("%s was skipped: %s", describeFailed(failure), failure.Err.Message)
+	case r.getsProducts && string(failure.Input) == "null":
+		r.io.Message("%v", failure)
+	case r.getsProducts: // the function has got another value
+		r.io.Message("%v; the input is %s", failure, shortenText(string(failure.Input)))
 	default:
 		r.io.Message("%v; its value is %s", failure, shortenText(string(failure.Input)))
 	}

@@ -105,7 +105,7 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 // checkLine returns an error if an input has no command line, or a misspelt one. With --id, the error for the
 // spelling waits until the farm has said whether the job is new.
 func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage) error {
-	if position == 0 && o.Shell {
+	if position == 0 && o.Shell && !o.getsProducts {
 		if shared, err := work.SharedFiles(o.shared); err == nil {
 			work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
 		}

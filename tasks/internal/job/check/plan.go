@@ -149,7 +149,9 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
-	content.Command = t.Program()
+	if content.Command = t.Program(); m.mayInherit(content.Command) {
+		content.Command = ""
+	}
 	command := m.Command
 	if (m.Shell || m.Bash) && m.Supplied == nil {
 		command = make([]string, 1)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"farm/api"
@@ -66,6 +68,15 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 // mayCreateFiles reports whether the inputs of a job are likely to have files. Those of a program with batches are not.
 func mayCreateFiles(job record.Job) bool {
 	return job.Spec.GetKeepFiles() || (job.Spec.KeepsFiles() && len(job.Spec.Argv) > 0)
+}
+
+// mayInherit reports whether a stage must get a program from an earlier job, which can have built it, because this machine lacks it.
+func (m *Plan) mayInherit(program string) bool {
+	if m.Supplied != nil || !filepath.IsLocal(program) || !slices.ContainsFunc(slices.Concat(m.earlier.from, m.earlier.fromAll), mayCreateFiles) {
+		return false
+	}
+	_, err := os.Lstat(program)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // readJobs returns earlier jobs. Each must have all its inputs.
