@@ -164,7 +164,7 @@ func (f commandFarm) testInputsOfStages(t *testing.T) {
 	}
 	const build = `farm run --detach --shell -- '{ echo "#!/bin/sh"; echo "echo \$1"; } >tool; chmod +x tool' | farm run --from-all - --grid k=a,b -- %s {k}`
 	f.shell(t, fmt.Sprintf(build, "./tool")).prints(t, "a\nb\n")
-	f.shell(t, fmt.Sprintf(build, "./misspelt")).has(t, 1, "./misspelt")
+	f.shell(t, fmt.Sprintf(build, "./misspelt")).has(t, 1, "./misspelt", "no earlier job has created it")
 	const ownFile = `farm run --detach --files 'raw/*' -- true {} | farm run --from - %s -- tail -n 1 {}`
 	f.shell(t, fmt.Sprintf(ownFile, "")).has(t, 1, "--attach {}")
 	f.shell(t, fmt.Sprintf(ownFile, "--attach {}")).prints(t, "1\n2\n3\n")

@@ -454,6 +454,8 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 			advice = "there is no such program: write each argument as a word of its own, or use --shell or --bash"
 		case x.here != nil:
 			advice = "there is no such program: check its name and your PATH, install it there, or choose workers with --label"
+		case len(x.attempt.Assign.Feeds) > 0 && strings.HasPrefix(name, "./"):
+			advice = "there is no such program: check its name, because the client has not had it, and no earlier job has created it"
 		default:
 			advice = "there is no such program: check its name, install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
 		}

@@ -114,7 +114,7 @@ func (f *Connector) Action(least, most int, do func(ctx context.Context, conn *C
 func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
 	for {
 		conn, err := connectRunning(ctx, addr)
-		if err == nil && conn.holds {
+		if err == nil && conn.holds && !f.follows { // the first command of a pipe has named them
 			f.findHeld(ctx, conn)
 		}
 		if !errors.Is(err, localfarm.ErrNotRunning) {
