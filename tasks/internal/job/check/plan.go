@@ -149,7 +149,8 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
-	if content.Command = t.Program(); m.mayInherit(content.Command) {
+	content.Command = t.Program()
+	if m.mayInherit(content.Command) {
 		content.Command = ""
 	}
 	command := m.Command
