@@ -48,6 +48,11 @@ func (f commandFarm) testWhyItWaits(t *testing.T) {
 
 // firstMessage returns the first line that a command prints on standard error, and ends the command.
 func (f commandFarm) firstMessage(t *testing.T, args ...string) string {
+	return f.firstMessageWith(t, "", args...)
+}
+
+// firstMessageWith is firstMessage for the first line that contains a text.
+func (f commandFarm) firstMessageWith(t *testing.T, text string, args ...string) string {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	cmd := farmProcess(ctx, f.dir, args...)
@@ -59,7 +64,11 @@ func (f commandFarm) firstMessage(t *testing.T, args ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line, _ := bufio.NewReader(pipe).ReadString('\n') // the caller compares it
+	lines := bufio.NewReader(pipe)
+	line, err := lines.ReadString('\n')
+	for err == nil && !strings.Contains(line, text) {
+		line, err = lines.ReadString('\n')
+	}
 	cancel()
 	_ = cmd.Wait() // it was killed
 	return strings.TrimSpace(line)

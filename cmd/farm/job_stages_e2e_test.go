@@ -24,7 +24,7 @@ func (f commandFarm) testShownStages(t *testing.T) {
 		t.Errorf("the wait for a stage is a problem: %s", problems)
 	}
 	const progress = "farm: shown-a: 0/3 done, waits for its queue, which is paused | shown-b: 0/3 done, waits for job shown-a | shown-c: 0/1 done, waits for job shown-b"
-	if got := f.firstMessage(t, "job", "wait", "shown-c"); got != progress {
+	if got := f.firstMessageWith(t, " | ", "job", "wait", "shown-c"); got != progress {
 		t.Errorf("job wait says %q", got)
 	}
 
