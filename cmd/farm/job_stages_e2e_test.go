@@ -12,7 +12,7 @@ func (f commandFarm) testShownStages(t *testing.T) {
 	f.run(t, "", "run --detach --id shown-b --from shown-a -- cat").has(t, 0)
 	f.run(t, "", "run --detach --id shown-c --from-all shown-b -- cat").has(t, 0)
 
-	const waiting = "shown-a\trunning\t0/3 done, waits for its queue, which is paused\t\texpr 6 / {}\n" +
+	const waiting = "shown-a\trunning\t0/3 done, waits for its queue, which is paused\t\texpr 6 / '{}'\n" +
 		"shown-b\trunning\t0/3 done, waits for job shown-a\tfrom shown-a\tcat\n" +
 		"shown-c\trunning\t0/1 done, waits for job shown-b\tfrom all of shown-b\tcat\n"
 	for _, command := range []string{"status", "job show shown-a", "job show shown-c"} {
