@@ -20,7 +20,7 @@ type JSON struct {
 	Memory          int64             `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
 	Resources       map[string]int    `json:"resources,omitempty" about:"counted resources that each attempt needs, by name"`
 	Duration        string            `json:"duration,omitempty" about:"expected time of an attempt for each input, such as 2h0m0s"`
-	After           []string          `json:"after,omitempty" about:"tasks on which the task depends; for a job, the jobs that must succeed before it"`
+	After           []string          `json:"after,omitempty" about:"tasks on which the task depends"`
 	AfterWhen       string            `json:"after_when,omitempty" about:"condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"`
 	Deadline        string            `json:"deadline,omitempty" about:"time at which the task fails if it has not finished; for a schedule the same as within"`
 	Within          string            `json:"within,omitempty" about:"time limit from the submission, such as 1h0m0s"`
