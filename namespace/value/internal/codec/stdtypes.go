@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha1"
@@ -13,6 +14,7 @@ import (
 	"io"
 	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
 	"regexp"
 	"slices"
@@ -62,6 +64,18 @@ var StdTypes = func() map[string]reflect.Type {
 		reflect.TypeFor[io.Writer](), reflect.TypeFor[io.Reader](), reflect.TypeFor[os.File](), reflectType, reflectValue)
 	return m
 }()
+
+// addressTypes have encodings of their own, and cells can import them. They are not among StdTypes, so only an engine finds
+// them in an interface.
+var addressTypes = map[string]reflect.Type{
+	"net/netip.Addr": reflect.TypeFor[netip.Addr](), "net/netip.AddrPort": reflect.TypeFor[netip.AddrPort](),
+	"net/netip.Prefix": reflect.TypeFor[netip.Prefix](),
+}
+
+// CompiledStdType returns the type of the standard library with an id, or nil if this package does not contain that type.
+func CompiledStdType(id string) reflect.Type {
+	return cmp.Or(StdTypes[id], ErrorTypes()[id], addressTypes[id])
+}
 
 // addNamedTypes adds a type and the types of its fields and elements, if they have names.
 func addNamedTypes(t reflect.Type, to map[string]reflect.Type) {

@@ -129,7 +129,7 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 // isLibraryType reports whether the description of a type agrees with the type of a library. A variable that is declared
 // with that type could not load otherwise. seen has the named types so far.
 func (d *declarer) isLibraryType(pl *codec.Plan, seen map[*codec.Plan]bool) bool {
-	if rt := stdType(pl); rt != nil {
+	if rt := codec.CompiledStdType(pl.ID); rt != nil {
 		return hasTypesOf(pl, rt)
 	}
 	t := d.scope.LibraryType(pl.Pkg, pl.Name)
@@ -150,7 +150,7 @@ func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]
 		return false
 	case seen[pl], pl.Kind == codec.Refused:
 		return true
-	case stdType(pl) != nil:
+	case codec.CompiledStdType(pl.ID) != nil:
 		return d.isLibraryType(pl, seen)
 	}
 	seen[pl] = pl.Name != ""
