@@ -21,6 +21,7 @@ func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	if size < minAreaBytes || size > len(c.area) || !c.knowsArea || !c.request.HasOnlyArguments() {
 		return parts
 	}
+	c.meter.Lend(int64(size))
 	free := c.area
 	for _, part := range parts {
 		free = free[copy(free, part):]

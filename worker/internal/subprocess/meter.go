@@ -53,6 +53,7 @@ type Meter struct {
 	unread    int64        // allocated by ended attempts since the last reset
 	allocated int64        // allocated by the current attempt, as far as the child has reported it
 	sampled   atomic.Int64 // the most resident memory that Sample has seen during the current attempt
+	lent      atomic.Int64 // see Lend
 	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
 }
 
@@ -102,14 +103,18 @@ func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.floor + m.unread }
 
-// Private measures the memory that the child shares with no other process. It is safe for concurrent use.
+// Lend records that the worker has filled the first bytes of the memory that it shares with only this child. The kernel counts them
+// among the pages of files, although only the end of the child frees them.
+func (m *Meter) Lend(bytes int64) { m.lent.Store(max(m.lent.Load(), bytes)) }
+
+// Private measures the memory that the child shares with no other child. It is safe for concurrent use.
 func (m *Meter) Private() int64 {
 	private, _ := m.reader.Shares()
-	return private
+	return private + m.lent.Load()
 }
 
 // IdlePrivate estimates the result of Private for an idle child, without asking the kernel.
-func (m *Meter) IdlePrivate() int64 { return max(m.Resident()-m.files, 0) }
+func (m *Meter) IdlePrivate() int64 { return max(m.Resident()-m.files, 0) + m.lent.Load() }
 
 // Growth returns the part of Resident that an unused child did not have.
 func (m *Meter) Growth() int64 { return max(m.Resident()-m.Fresh.Resident, 0) }

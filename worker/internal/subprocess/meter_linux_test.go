@@ -24,3 +24,14 @@ func TestAttemptWithoutALimitExceedsNone(t *testing.T) {
 		}
 	}
 }
+
+// The kernel does not count the shared memory of large messages as private, but the account of the worker must.
+func TestLentMemoryIsPrivate(t *testing.T) {
+	m := NewMeter(nil) // a child without any other memory
+	for _, bytes := range []int64{100, 300, 200} {
+		m.Lend(bytes)
+	}
+	if m.Private() != 300 || m.IdlePrivate() != 300 {
+		t.Errorf("%d bytes, and %d while the child is idle", m.Private(), m.IdlePrivate())
+	}
+}
