@@ -72,6 +72,36 @@ func TestLargeSetsOfTheLibrary(t *testing.T) {
 	}
 }
 
+// The description of a type can be longer than the first chunk, as for the objects of Kubernetes.
+func TestLargeSetOfALongType(t *testing.T) {
+	n := startNode(t, t.TempDir())
+	c, raw := dialLibrary(t, n), dial(t, n.API())
+	source := fmt.Sprintf("type T struct{ N int `doc:%q` }; var x []T", strings.Repeat("a", chunk.MaxFirstBytes))
+	succeeded(t, "the declaration", raw.cell("declare", "a", source))
+	rows := "[" + strings.Repeat(`{"N":1234567},`, 100_000) + `{"N":7}]`
+	if err := c.Namespace("a").SetJSON(testContext(t), "x", []byte(rows)); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 2 {
+		if task := raw.cell(fmt.Sprint("add", i), "a", "x[100000].N++; x[100000].N"); string(task.Value) != fmt.Sprint(8+i) {
+			t.Errorf("%v", task)
+		}
+	}
+}
+
+// The ID of a repeatable set covers the elements of an array, which stay in the memory of the caller.
+func TestRequestWithAnotherLargeArray(t *testing.T) {
+	ctx, ns := testContext(t), dialLibrary(t, startNode(t, t.TempDir())).Namespace("a")
+	numbers := make([]float64, 100_000)
+	if err := ns.SetArrayAs(ctx, "request", "x", numbers); err != nil {
+		t.Fatal(err)
+	}
+	numbers[99_999] = 1
+	if err := ns.SetArrayAs(ctx, "request", "x", numbers); !errors.Is(err, tasks.ErrConflict) {
+		t.Errorf("another array: %v", err)
+	}
+}
+
 func TestWrongPreparedItemsAreRefused(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	c, pc := dial(t, n.API()), partsClient(t, n.API())
@@ -120,6 +150,13 @@ func TestWrongPreparedItemsAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, r)
 		}
 	}
+	floats := slices.Concat(form.Typed("[]float64", nil, false).HeadFor([]byte{0}), encode(make([]float64, 600_000)))
+	succeeded(t, "the removal", c.call(&api.Call{Op: &api.Call_Delete{Delete: &api.DeleteKey{Id: "d", Namespace: "a", Key: "x"}}}).GetTask())
+	cutShort := func(m *chunk.Manifest) { m.Chunks = m.Chunks[:len(m.Chunks)-1] } // the check reads only the first chunk of floats
+	if r := set(&api.PreparedItem{Form: form.Inferred()}, floats, cutShort); r.Error.GetCode() != api.Code_INVALID {
+		t.Errorf("floats without their last chunk: %v", r)
+	}
+	succeeded(t, "the first value again", c.set("again", "a", "x", "[true]").GetTask())
 	if r := set(&api.PreparedItem{Form: form.Inferred()}, sound, nil); !slices.Equal(r.GetVariable().GetUnit(), f) || c.get("a", "x") != "[true]" {
 		t.Errorf("an outdated form: %v", r)
 	}

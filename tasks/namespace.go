@@ -119,8 +119,8 @@ func JSONSetter(value json.RawMessage, isData bool) func(ctx context.Context, n 
 
 // changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
 // ID depends on the value.
-func (n *Namespace) changeID(request, key string, value json.RawMessage) string {
-	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, sha256.Sum256(value))))
+func (n *Namespace) changeID(request, key string, x *sentValue) string {
+	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, x.sum())))
 }
 
 // SetJSONAs is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is any text that names this
@@ -131,7 +131,7 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 }
 
 func (n *Namespace) setAs(ctx context.Context, request, key string, x *sentValue) error {
-	q := &api.SetKey{Id: n.changeID(request, key, x.data)}
+	q := &api.SetKey{Id: n.changeID(request, key, x)}
 	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the task of an earlier release can have this ID, without a request
 	case errors.Is(err, ErrNotFound):
 		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))

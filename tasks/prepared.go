@@ -87,6 +87,9 @@ func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
 		if p.err == nil && len(beginning)+len(rest) > MaxItemBytes {
 			p.err = form.ErrNeedsLeader // it names the limit
 		}
+		if types, _ := value.Types(rest); x.elements == nil && len(types) > chunk.MinFirstBytes {
+			p.err = form.ErrNeedsLeader // the leader looks for the types in the first chunk
+		}
 		if p.err == nil {
 			p.setChunks(transfer.SplitWithHead(beginning, rest, chunk.Long))
 		}
