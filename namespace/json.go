@@ -204,7 +204,7 @@ func (x Given) set(items Items, name string) (Delta, error) {
 			err = cmp.Or(x.checkReplacement(items, name, v, a), err)
 		}
 	}
-	if err == nil && x.Unit && x.Prepared == nil { // a conversion copies what it can, without a look
+	if err == nil && x.Prepared == nil && (x.Unit || (x.isExact() && value.HasOnlyData(a.data))) { // a conversion copies without a look
 		err = checkUnit(a.data)
 	}
 	if err != nil {

@@ -74,6 +74,8 @@ func (f Form) Make(x Source) (head, unit []byte, err error) {
 		unit, v.Type, err = x.Mode.Infer(x.Value)
 	case f[0] == ruleInfer:
 		unit, v.Type, err = value.InferJSON(x.Value)
+	case !x.Unit && f.HeadFor(x.Value) != nil && value.HasOnlyData(x.Value): // the stored form of a variable, from a notebook
+		return f.HeadFor(x.Value), x.Value, nil
 	default:
 		if v, err = item.ParseVar("", f[1:]); err == nil {
 			unit, err = x.convert(v.Data, f[0] == ruleReplace)

@@ -9,12 +9,18 @@ import (
 	"math"
 	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"net/url"
+	"path"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/traefik/yaegi/stdlib"
+
+	"farm/engine/typeinfo/packages"
 	ns "farm/namespace"
 	"farm/namespace/form"
 	"farm/namespace/value"
@@ -52,7 +58,7 @@ func sentValues() []any {
 		sentList{0.1}, []int{1, 300}, []int8{1}, []float64{0.1, 2}, []float64{1}, []byte{1, 2}, [][]float32{{1}, nil}, [][2]int{{1, 2}}, []string{"a", "\xff"},
 		[]any{1, "a", map[string]any{"ID": 1.0}}, map[string]int{"Price": 1}, map[int]string{1: "a"}, sentPart{2, 1}, &sentPart{}, "text", 7,
 		[]*big.Int{big.NewInt(3)}, []url.URL{{Host: "h"}}, []image.Rectangle{{Max: *place}}, []json.RawMessage{[]byte("1")}, []error{errors.New("e")},
-		[]*time.Location{time.UTC, time.FixedZone("x", 60)}}
+		[]*time.Location{time.UTC, time.FixedZone("x", 60)}, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
 }
 
 // sentSets returns a set of each such value in each way.
@@ -175,6 +181,82 @@ func TestDamagedValuesAreRefusedOrLoad(t *testing.T) {
 	}
 	if accepted < 100 {
 		t.Errorf("only %d damaged values were accepted", accepted)
+	}
+}
+
+// The client and the leader have the same version of Go here, so the leader must know each type.
+func TestValuesCanHaveEachTypeOfTheLibrary(t *testing.T) {
+	for key, symbols := range stdlib.Symbols {
+		for name, s := range symbols {
+			isType := s.Kind() == reflect.Pointer && s.IsNil() && !s.CanAddr() && !strings.HasPrefix(name, "_")
+			if !isType || !slices.Contains(packages.Allowed, path.Dir(key)) {
+				continue
+			}
+			unit, err := value.Exact.Encode(reflect.MakeSlice(reflect.SliceOf(s.Type().Elem()), 1, 1))
+			if err != nil {
+				continue
+			}
+			_, err = ns.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(ns.Items{}, "v")
+			if err != nil && !strings.Contains(err.Error(), "cannot declare") {
+				t.Errorf("%v: %v", s.Type().Elem(), err)
+			}
+		}
+	}
+}
+
+// declaredVariable returns the items of a namespace after a cell, and the unit of its variable v.
+func declaredVariable(t *testing.T, source string) (ns.Items, []byte) {
+	t.Helper()
+	l, items := New(LoadOptions{}), ns.Items{}
+	defer l.Close()
+	r, err := run(t, l, source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Delta.Apply(items)
+	return items, items["v/v"][len(ns.VariableHead(items["v/v"])):]
+}
+
+func TestJSONWithKeysThatCouldNotLoadIsRefused(t *testing.T) {
+	for typ, j := range map[string]string{
+		"map[float64]int":           `{"0": 1, "-0": 2}`,
+		"map[complex128]int":        `{"(NaN+1i)": 1}`,
+		"map[struct{F float64}]int": `[[{"F": "NaN"}, 1]]`,
+	} {
+		items, _ := declaredVariable(t, "var v "+typ)
+		if _, err := ns.SetJSON(items, "v", []byte(j)); !errors.Is(err, ns.ErrBadValue) {
+			t.Errorf("%s gets %s: %v", typ, j, err)
+		}
+	}
+}
+
+// A notebook sends the stored form of a variable in place of JSON.
+func TestStoredFormsAreChecked(t *testing.T) {
+	for source, hasOnlyData := range map[string]bool{
+		`type T struct{ a []int; P *T; Ok bool }; v := []T{{a: make([]int, 1, 9), P: &T{}}, {Ok: true}}`:        true,
+		`import "time"; v := map[time.Time]bool{}; for i := range int64(300) { v[time.Unix(i<<30, i)] = true }`: true,
+		`type T bool; v := []any{T(true)}`:              false,
+		`import "strings"; v := []any{strings.ToUpper}`: false,
+	} {
+		items, unit := declaredVariable(t, source)
+		x := ns.Given{Value: unit, Strict: true}
+		if d, err := x.Set(items, "v"); err != nil || !d.Empty() {
+			t.Errorf("%s: %v, %v", source, d, err)
+		}
+		request, item := prepare(items, x)
+		if (item != nil) != hasOnlyData {
+			t.Errorf("%s: the client makes %q", source, item)
+		}
+		if item == nil {
+			continue
+		}
+		if d, err := setPrepared(items, request, item); err != nil || !d.Empty() {
+			t.Errorf("%s, prepared: %v, %v", source, d, err)
+		}
+		x.Value = append(slices.Clone(unit[:len(unit)-1]), 2)
+		if _, err := x.Set(items, "v"); !errors.Is(err, ns.ErrBadValue) {
+			t.Errorf("%s, with a wrong bool: %v", source, err)
+		}
 	}
 }
 

@@ -78,6 +78,10 @@ func Decode(data []byte, roots []Root, lim CodecLimits) error { return codec.Dec
 // Check returns a *CorruptError unless Decode accepts a unit that a client has made. next returns its pieces in order.
 func Check(size int, next func() ([]byte, error)) error { return codec.Check(size, next) }
 
+// HasOnlyData reports whether the types of a unit exclude interfaces, functions and channels. Check accepts such a
+// unit also if an engine has made it.
+func HasOnlyData(unit []byte) bool { return codec.HasOnlyData(unit) }
+
 // Types returns the beginning of a unit that describes its types. It serves as a sample of them.
 func Types(unit []byte) (sample []byte, err error) {
 	defer codec.RecoverError(&err)

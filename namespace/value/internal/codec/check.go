@@ -31,6 +31,15 @@ func Check(size int, next func() ([]byte, error)) error {
 	return err
 }
 
+// HasOnlyData reports whether the types of a unit exclude the kinds for which Check is stricter than Decode.
+func HasOnlyData(unit []byte) (only bool) {
+	_ = Caught(func() { // whoever reads the value reports a damaged unit
+		descs, _ := (&Reader{Data: unit}).ReadHeader()
+		only = !slices.ContainsFunc(descs, func(d TypeDesc) bool { return d.Kind == Interface || d.Kind == Function || d.Kind == Chan })
+	})
+	return only
+}
+
 // window is a Reader for a part of a unit. After a skip, its offset can lie beyond its data.
 type window struct {
 	Reader
@@ -156,7 +165,7 @@ type checkedType struct {
 
 	visited bool
 	real    *Plan // see realPlan
-	std     *Plan // nil unless the type has the name of one of StdTypes
+	std     *Plan // nil unless CompiledStdType knows the name of the type
 }
 
 type checkedObject struct {
@@ -205,8 +214,11 @@ func (c *checker) header() (root int) {
 	c.types = make([]checkedType, len(descs))
 	for i, d := range descs {
 		c.types[i].TypeDesc = d
-		if d.Name != "" && StdTypes[d.Pkg+"."+d.Name] != nil {
-			c.types[i].std = PlanOfReflect(StdTypes[d.Pkg+"."+d.Name])
+		if !IsStdPackage(d.Pkg) {
+			continue
+		}
+		if rt := CompiledStdType(d.Pkg + "." + d.Name); rt != nil {
+			c.types[i].std = PlanOfReflect(rt)
 		}
 	}
 	for i := range c.types {

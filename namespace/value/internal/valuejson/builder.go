@@ -32,6 +32,8 @@ type Builder struct {
 	held    []heldType   // the types in interfaces so far; JSON leads to only a few
 	given   []givenField // stack with the fields of the structs that are being written
 	entries mapEntries
+
+	hasFloatKeys bool // a key of a map may contain NaN, or equal another one with other bytes, as 0 and -0 do
 }
 
 // heldType is a type with its number in the unit.
@@ -530,6 +532,7 @@ func (b *Builder) key(pl *codec.Plan, t *Document, n Node) []byte {
 	if string(t.raw(n)) == `"NaN"` && pl.Kind != codec.String {
 		b.fail("a map key that is NaN")
 	}
+	b.hasFloatKeys = b.hasFloatKeys || pl.Kind >= codec.Float32
 	return sub.Out
 }
 

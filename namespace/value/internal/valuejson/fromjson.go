@@ -72,7 +72,14 @@ func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte
 		jsonFail("$", "null does not fit %s", DescribeType(pl))
 	}
 	b := Builder{JSON: t, Options: opt}
-	return b.Unit(pl.SingleTable()), nil
+	data = b.Unit(pl.SingleTable())
+	if b.hasFloatKeys {
+		err = codec.Check(len(data), func() ([]byte, error) { return data, nil })
+	}
+	if corrupt, ok := errors.AsType[*codec.CorruptError](err); ok {
+		jsonFail("$", "%s", corrupt.Reason)
+	}
+	return data, err
 }
 
 // PlanOfSample returns the type of a root. It reads only the header of the unit.
