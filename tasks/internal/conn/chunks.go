@@ -6,10 +6,42 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )
+
+const (
+	// maxUploading limits the bytes in the large messages of all uploads of a client. A node has received a message before it can
+	// refuse it, so a scatter over many namespaces would otherwise put its whole value into the leader's memory.
+	maxUploading = 4 * transfer.MaxMessageBytes
+	// minPacedBytes is the size from which a message counts as large. Smaller ones do not wait behind a long upload.
+	minPacedBytes = 1 << 20
+)
+
+// pacedUploads is a client whose large messages wait for credit.
+type pacedUploads struct {
+	api.PartsClient
+	credit *semaphore.Weighted
+}
+
+// Put implements api.PartsClient.
+func (p pacedUploads) Put(ctx context.Context, q *api.PutParts, opts ...grpc.CallOption) (*api.PartsKept, error) {
+	var size int64
+	for _, part := range q.Parts {
+		size += int64(len(part))
+	}
+	if size >= minPacedBytes {
+		if err := p.credit.Acquire(ctx, size); err != nil {
+			return nil, err
+		}
+		defer p.credit.Release(size)
+	}
+	return p.PartsClient.Put(ctx, q, opts...)
+}
 
 // WithChunkClient calls do with a client for the transfer of chunks. If no node can serve it,
 // WithChunkClient calls do again, until that has lasted for the client's timeout. So do must be
@@ -22,7 +54,7 @@ func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context,
 			return err
 		}
 		begun := time.Now()
-		err = do(ctx, transfer.ThroughFolder(api.NewPartsClient(node.Channel), c.localFolder()))
+		err = do(ctx, transfer.ThroughFolder(pacedUploads{api.NewPartsClient(node.Channel), c.uploadCredit}, c.localFolder()))
 		var r *transfer.RefusedError
 		switch {
 		case err == nil:

@@ -92,8 +92,9 @@ type Conn struct {
 	cancel        context.CancelFunc
 	stopped       sync.WaitGroup
 	pendingCredit *semaphore.Weighted
-	wake          chan struct{} // holds a token when queue has grown
-	active        chan struct{} // holds a token when a call has ended the rest of checkTimeouts
+	uploadCredit  *semaphore.Weighted // see maxUploading
+	wake          chan struct{}       // holds a token when queue has grown
+	active        chan struct{}       // holds a token when a call has ended the rest of checkTimeouts
 
 	mu            sync.Mutex
 	closed        bool
@@ -147,7 +148,7 @@ func newConn(addrs []string, timeout time.Duration, d *Dialer) *Conn {
 	c := &Conn{
 		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingCredit: semaphore.NewWeighted(maxPending),
 		wake: make(chan struct{}, 1), active: make(chan struct{}, 1), pending: map[uint64]*Call{}, changed: make(chan struct{}),
-		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
+		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs), uploadCredit: semaphore.NewWeighted(maxUploading),
 	}
 	c.localFolder = sync.OnceValue(func() string { return credential.LocalFolder(c.givenAddrs) })
 	c.stopped.Go(c.run)
