@@ -142,6 +142,7 @@ func TestWrongPreparedItemsAreRefused(t *testing.T) {
 		"no head":                 {item: unit},
 		"only a head":             {item: head},
 		"a wrong size":            {sound, func(m *chunk.Manifest) { m.Size++ }},
+		"a size below the head":   {sound, func(m *chunk.Manifest) { m.Size = 1 }},
 		"a further chunk":         {sound, func(m *chunk.Manifest) { m.Chunks = append(m.Chunks, m.Chunks[0]) }},
 		"a missing chunk":         {sound, func(m *chunk.Manifest) { m.Chunks[1][0]++ }},
 		"a file as first chunk":   {sound, func(m *chunk.Manifest) { m.Chunks = m.Chunks[1:] }},
