@@ -11,16 +11,15 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"net/url"
-	"path"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/traefik/yaegi/stdlib"
-
-	"farm/engine/typeinfo/packages"
+	"farm/engine/typeinfo"
+	"farm/engine/vm/gonum"
+	"farm/engine/vm/stdlib"
 	ns "farm/namespace"
 	"farm/namespace/form"
 	"farm/namespace/value"
@@ -186,19 +185,25 @@ func TestDamagedValuesAreRefusedOrLoad(t *testing.T) {
 
 // The client and the leader have the same version of Go here, so the leader must know each type.
 func TestValuesCanHaveEachTypeOfTheLibrary(t *testing.T) {
-	for key, symbols := range stdlib.Symbols {
-		for name, s := range symbols {
-			isType := s.Kind() == reflect.Pointer && s.IsNil() && !s.CanAddr() && !strings.HasPrefix(name, "_")
-			if !isType || !slices.Contains(packages.Allowed, path.Dir(key)) {
+	libraries := maps.Clone(stdlib.Std())
+	maps.Copy(libraries, gonum.Packages())
+	for path, library := range libraries {
+		pkg, err := typeinfo.New().Import(path)
+		if err != nil || library.Type == nil || strings.HasSuffix(path, "/graph/iterator") { // its types point into the runtime's maps
+			continue
+		}
+		for _, name := range pkg.Scope().Names() {
+			rt := library.Type(name)
+			if rt == nil {
 				continue
 			}
-			unit, err := value.Exact.Encode(reflect.MakeSlice(reflect.SliceOf(s.Type().Elem()), 1, 1))
+			unit, err := value.Exact.Encode(reflect.MakeSlice(reflect.SliceOf(rt), 1, 1))
 			if err != nil {
 				continue
 			}
 			_, err = ns.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(ns.Items{}, "v")
 			if err != nil && !strings.Contains(err.Error(), "cannot declare") {
-				t.Errorf("%v: %v", s.Type().Elem(), err)
+				t.Errorf("%v: %v", rt, err)
 			}
 		}
 	}
