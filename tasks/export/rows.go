@@ -117,9 +117,11 @@ func (f *rowFile) writeLines(ctx context.Context, to io.Writer) error {
 
 // writeList writes the rows as one JSON array.
 func (f *rowFile) writeList(ctx context.Context, to io.Writer) error {
+	var text []byte
 	before, end := "[", "[]\n"
 	err := f.eachRow(ctx, func(row []byte) error {
-		_, err := fmt.Fprintf(to, "%s%s", before, row)
+		text = append(append(text[:0], before...), row...)
+		_, err := to.Write(text)
 		before, end = ",", "]\n"
 		return err
 	})
@@ -134,7 +136,7 @@ func (f *rowFile) eachRow(ctx context.Context, use func(row []byte) error) error
 	var size int64
 	emit := func(row []byte) error {
 		size += int64(len(row))
-		if err := errors.Join(ctx.Err(), f.checkSize(size)); err != nil {
+		if err := cmp.Or(ctx.Err(), f.checkSize(size)); err != nil {
 			return err
 		}
 		return use(row)
@@ -171,6 +173,9 @@ func (f *rowFile) writeValue(row *tasks.Row, variable int, each func([]byte) err
 		return nil
 	}
 	losses, err := f.columns[variable].Write(x.Unit, x.Root, each)
+	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+		err = fmt.Errorf("%w: the JSON of a row has more than %d bytes; gather writes a row for each element, and .npy holds a whole array", tasks.ErrLimit, e.Limit)
+	}
 	if lacking := value.DataLosses(losses); err == nil && len(lacking) > 0 {
 		err = fmt.Errorf("%w: the file is not written, because it would lose data: %s", tasks.ErrInvalid, strings.Join(lacking, "; "))
 	}

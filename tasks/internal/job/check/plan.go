@@ -150,6 +150,9 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 		return nil, conn.Invalid(err)
 	}
 	content.Command = t.Program()
+	if m.mayInherit(content.Command) {
+		content.Command = ""
+	}
 	command := m.Command
 	if (m.Shell || m.Bash) && m.Supplied == nil {
 		command = make([]string, 1)
