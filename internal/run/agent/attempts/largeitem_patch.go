@@ -42,6 +42,11 @@ func (x *LargeItem) Patch(edits changes.Patch, cutting chunk.Cutting) *LargeItem
 	if x == nil || x.Chunks() == nil || !edits.Fits(x.Size()) {
 		return nil
 	}
+	return x.apply(x.withoutMoves(edits), cutting)
+}
+
+// apply is Patch for edits that fit.
+func (x *LargeItem) apply(edits changes.Patch, cutting chunk.Cutting) *LargeItem {
 	out := cutter{cutting: cutting, chunks: make([]chunk.Chunk, 0, len(x.manifest.Chunks)+1)}
 	from, done := 0, 0 // offsets in x: of the chunk, and of the first byte that is neither written nor replaced
 	for _, c := range x.Chunks() {
@@ -156,47 +161,15 @@ func (c *cutter) finish() {
 // changed. If the item nevertheless resembles x, it keeps the chunks of x like a patched one. Otherwise it shares the memory
 // of the given bytes.
 func (x *LargeItem) Replace(item []byte, cutting chunk.Cutting) *LargeItem {
-	edits, resembles := x.compare(item)
+	if x == nil || x.Chunks() == nil {
+		return SplitItem(item, cutting)
+	}
+	edits := x.narrow(changes.Edit{To: x.Size(), Bytes: item})
+	// SplitItem also finds the chunks that have moved far, so it is better for a long stretch without equal blocks.
+	isLong := func(e changes.Edit) bool { return min(len(e.Bytes), e.To-e.From) > chunk.MaxLongBytes }
+	resembles := edits.NewBytes() < len(item)/2 && !slices.ContainsFunc(edits, isLong)
 	if resembles && headroom.Check(x.PatchBytes(edits)+int64(edits.NewBytes())) == nil {
-		return x.Patch(edits, cutting)
+		return x.apply(edits, cutting)
 	}
 	return SplitItem(item, cutting)
-}
-
-// comparedBytes is the size of the blocks that compare looks for.
-const comparedBytes = 16 << 10
-
-// compare returns the patch that turns x into an item, unless much of the item is new or has moved. Each block of x must
-// keep its distance from the start, or after some point from the end. That finds overwritten elements, and one insertion or removal.
-func (x *LargeItem) compare(item []byte) (edits changes.Patch, resembles bool) {
-	if x == nil || x.Chunks() == nil {
-		return nil, false
-	}
-	growth, shift := len(item)-x.Size(), 0
-	from, doneOld, doneNew := 0, 0, 0 // offsets: of the block in x, and of the end of the last equal block in x and in the item
-	isAt := func(block []byte, at int) bool {
-		return at >= doneNew && at <= len(item) && bytes.HasPrefix(item[at:], block)
-	}
-	skipTo := func(inOld, inNew int) {
-		if inOld > doneOld || inNew > doneNew {
-			edits = append(edits, changes.Edit{From: doneOld, To: inOld, Bytes: item[doneNew:inNew]})
-		}
-	}
-	for _, c := range x.Chunks() {
-		for block := range slices.Chunk(c.Bytes, comparedBytes) {
-			found := isAt(block, from+shift)
-			if !found && shift != growth && isAt(block, from+growth) {
-				found, shift = true, growth
-			}
-			if found {
-				skipTo(from, from+shift)
-				doneOld, doneNew = from+len(block), from+shift+len(block)
-			}
-			from += len(block)
-		}
-	}
-	skipTo(x.Size(), len(item))
-	// SplitItem also finds the chunks that have moved, so it is better for a long stretch without equal blocks.
-	isLong := func(e changes.Edit) bool { return min(len(e.Bytes), e.To-e.From) > chunk.MaxLongBytes }
-	return edits, edits.NewBytes() < len(item)/2 && !slices.ContainsFunc(edits, isLong)
 }

@@ -69,6 +69,13 @@ func TestPatchedItemsHaveTheirBytes(t *testing.T) {
 		first, original := SplitItem(bytes.Clone(item), cutting), item
 		for x, step := first, 0; step < 12 && len(item) > chunk.MaxBytes; step++ {
 			patch := randomPatch(random, x)
+			if e := &patch[0]; random.IntN(3) == 0 { // the bytes of the edit come from nearby
+				from := max(e.From+random.IntN(100_000)-50_000, 0)
+				e.Bytes = item[min(from, len(item)):min(from+600_000, len(item))]
+			}
+			if e := patch[0]; random.IntN(2) == 0 && min(len(e.Bytes), e.To-e.From) > 200 { // a series with a gap
+				patch = slices.Replace(patch, 0, 1, changes.Edit{From: e.From, To: e.From + 50, Bytes: e.Bytes[:90]}, changes.Edit{From: e.From + 60, To: e.To, Bytes: e.Bytes[100:]})
+			}
 			item = patch.Apply(item)
 			if len(item) == 0 {
 				break
@@ -122,6 +129,42 @@ func TestAChangeStoresLittleAfterTheFirstTouch(t *testing.T) {
 			}
 			if same := x.Replace(bytes.Clone(item), chunk.Long); !same.Equal(x) {
 				t.Errorf("%s: equal bytes give other chunks", name)
+			}
+		}
+	}
+}
+
+// A list keeps its capacity when elements move, so the process reports that all bytes between two places are new.
+func TestMovedBytesKeepTheirChunks(t *testing.T) {
+	const from, middle, to = 2 << 20, 6 << 20, 10 << 20
+	for name, move := range map[string]func(b []byte){
+		"insert": func(b []byte) { copy(b[from+8:to], b[from:]) },
+		"delete": func(b []byte) { copy(b[from:to], b[from+5000:]) },
+		"both": func(b []byte) {
+			copy(b[from+8:middle], b[from:])
+			copy(b[middle:to], b[middle+24:])
+		},
+	} {
+		for _, isWhole := range []bool{false, true} {
+			item := randomBytes(12 << 20)
+			x := SplitItem(bytes.Clone(item), chunk.Long)
+			for step, limit := range []int{3 * chunk.MaxLongBytes, 4 * pieceBytes, 4 * pieceBytes} {
+				base := x
+				const page = 4 << 10
+				var patch changes.Patch
+				old := bytes.Clone(item)
+				move(item)
+				for at := 0; at < len(item); at += page {
+					patch.Replace(at, old[at:at+page], item[at:at+page])
+				}
+				x = base.Patch(patch, chunk.Long)
+				if isWhole {
+					x = base.Replace(bytes.Clone(item), chunk.Long)
+				}
+				checkItem(t, x, item, chunk.Long)
+				if _, stored := newChunks(x, base); stored > limit {
+					t.Errorf("%s, whole %t, step %d: %d bytes are new", name, isWhole, step, stored)
+				}
 			}
 		}
 	}
