@@ -24,7 +24,8 @@ type sentValue struct {
 	strict   bool // see api.SetKey
 	isShared bool // it goes to several namespaces
 
-	prepared sync.Map // from a form to its *preparedItem
+	mu       sync.Mutex
+	prepared map[string]*preparedItem // by form
 	joined   sync.Once
 	copied   []byte // data and elements
 	hashed   sync.Once

@@ -77,10 +77,22 @@ func (x *sentValue) convert(f form.Form) (beginning, rest []byte, err error) {
 	return head, x.data, nil
 }
 
+// itemFor returns the item that all sets with a form share. It may not be made yet.
+func (x *sentValue) itemFor(f form.Form) *preparedItem {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.prepared == nil {
+		x.prepared = map[string]*preparedItem{}
+	}
+	if x.prepared[string(f)] == nil {
+		x.prepared[string(f)] = &preparedItem{}
+	}
+	return x.prepared[string(f)]
+}
+
 // prepare returns the item of the value in a form.
 func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
-	known, _ := x.prepared.LoadOrStore(string(f), &preparedItem{})
-	p := known.(*preparedItem)
+	p := x.itemFor(f)
 	p.made.Do(func() {
 		var beginning, rest []byte
 		beginning, rest, p.err = x.convert(f)

@@ -1,6 +1,7 @@
 package values
 
 import (
+	"maps"
 	"sync"
 
 	"farm/internal/chunk"
@@ -66,7 +67,8 @@ func eachManifest(s *scheduler.State, t *scheduler.TaskRecord, earlier int, from
 // the chunks do not change. The zero value is empty.
 type reducedChunks struct {
 	collecting sync.Mutex // lock it before the state, so that several requests share one pass
-	byStage    sync.Map   // from stageKey to map[chunk.Hash]bool
+	mu         sync.Mutex // guards byStage; lock it after the state
+	byStage    map[stageKey]map[chunk.Hash]bool
 }
 
 type stageKey struct {
@@ -76,11 +78,24 @@ type stageKey struct {
 
 // forgetEnded frees the chunks of the stages that have ended.
 func (r *reducedChunks) forgetEnded(s *scheduler.State) {
-	for key := range r.byStage.Range {
-		if !s.Pipelines.IsOpenStage(key.(stageKey).job) {
-			r.byStage.Delete(key)
-		}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.byStage, func(key stageKey, _ map[chunk.Hash]bool) bool { return !s.Pipelines.IsOpenStage(key.job) })
+}
+
+func (r *reducedChunks) get(key stageKey) map[chunk.Hash]bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byStage[key]
+}
+
+func (r *reducedChunks) put(key stageKey, chunks map[chunk.Hash]bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byStage == nil {
+		r.byStage = map[stageKey]map[chunk.Hash]bool{}
 	}
+	r.byStage[key] = chunks
 }
 
 // chunksFor returns the chunks for the stage of a task, or nil if the task no longer runs.
@@ -109,8 +124,8 @@ func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))
 	}
 	r.collecting.Lock()
 	defer r.collecting.Unlock()
-	if known, ok := r.byStage.Load(key); ok {
-		return known.(map[chunk.Hash]bool)
+	if known := r.get(key); known != nil {
+		return known
 	}
 	chunks := map[chunk.Hash]bool{}
 	add := func(m *chunk.Manifest) {
@@ -128,6 +143,6 @@ func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))
 			}
 		}
 	}
-	r.byStage.Store(key, chunks)
+	r.put(key, chunks)
 	return chunks
 }
