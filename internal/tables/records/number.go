@@ -63,6 +63,13 @@ func parseNumber(s string) (n number, ok bool) {
 	case strings.HasPrefix(s, "+"):
 		s = s[1:]
 	}
+	if whole, fraction, hasPoint := strings.Cut(s, "."); digits(whole) && (!hasPoint || digits(fraction)) { // the usual case
+		n.whole = whole
+		if hasPoint {
+			n.setFraction(fraction, '.')
+		}
+		return n, true
+	}
 	if i := strings.IndexAny(s, "eE"); i >= 0 {
 		e, err := strconv.Atoi(s[i+1:])
 		if err != nil || e < -maxExponent || e > maxExponent {
@@ -86,14 +93,28 @@ func parseNumber(s string) (n number, ok bool) {
 	case strings.Trim(after, "0123456789") != "":
 		return n, false
 	}
-	n.whole, n.fraction, n.decimal = before, after, sign
-	n.ambiguous = len(after) == 3 && len(before) >= 1 && len(before) <= 3 && digits(before) && before != "0" && !n.hasPower
+	n.whole = before
+	n.setFraction(after, sign)
 	return n, (before == "" && after != "") || grouped(before, other)
+}
+
+// setFraction adds the digits after the only separator that can be a decimal sign.
+func (n *number) setFraction(fraction string, sign byte) {
+	n.fraction, n.decimal = fraction, sign
+	canLeadThousands := len(n.whole) <= 3 && digits(n.whole) && n.whole != "0"
+	n.ambiguous = len(fraction) == 3 && canLeadThousands && !n.hasPower
 }
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
-func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+func digits(s string) bool {
+	for i := range len(s) {
+		if !digit(s[i]) {
+			return false
+		}
+	}
+	return s != ""
+}
 
 // grouped reports whether s consists of digits. They can be in groups of three, separated
 // by sign, spaces or apostrophes.
@@ -135,8 +156,13 @@ func (d *notation) learn(s string) {
 	if d.decimal != 0 {
 		return
 	}
-	n, ok := parseNumber(strings.TrimSpace(s))
-	if !ok || n.provedSign() == 0 {
+	if n, ok := parseNumber(strings.TrimSpace(s)); ok {
+		d.learnFrom(&n)
+	}
+}
+
+func (d *notation) learnFrom(n *number) {
+	if d.decimal != 0 || n.provedSign() == 0 {
 		return
 	}
 	d.decimal = n.provedSign()
@@ -162,7 +188,7 @@ func (d *notation) json(s string, t *Type) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("%s is not a number, which %s needs", quote(s), t.Name)
 	}
-	d.learn(s)
+	d.learnFrom(&n)
 	if n.ambiguous && d.decimal == 0 { // the rest of the column must agree
 		d.decimal = d.sign()
 	}
@@ -250,7 +276,7 @@ func (n *number) integer(s string, t *Type) (string, error) {
 		all, point = strings.Repeat("0", -point)+all, 0
 	}
 	all += strings.Repeat("0", max(0, point-len(all)))
-	if strings.Trim(all[point:], "0") != "" {
+	if strings.TrimLeft(all[point:], "0") != "" {
 		return "", fmt.Errorf("%s is not a whole number, which %s needs", quote(s), t.Name)
 	}
 	out := wholeDigits(all[:point])

@@ -3,6 +3,7 @@ package frame
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"farm/internal/wire"
 )
@@ -36,6 +37,13 @@ func (g *Gather) AppendBytes(b, p []byte) []byte {
 // AppendBlobs is like the function AppendBlobs.
 func (g *Gather) AppendBlobs(b []byte, list [][]byte) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
+	if g == nil { // growing step by step would copy the bytes several times
+		size := 0
+		for _, p := range list {
+			size += binary.MaxVarintLen32 + len(p)
+		}
+		b = slices.Grow(b, size)
+	}
 	for _, p := range list {
 		b = g.AppendBytes(b, p)
 	}

@@ -1,6 +1,7 @@
 package plainjson
 
 import (
+	"encoding/binary"
 	"math"
 	"strconv"
 	"unicode/utf8"
@@ -14,8 +15,8 @@ func AppendText[S ~string | ~[]byte](b []byte, s S) []byte {
 	for i := 0; i < len(s); {
 		c := s[i]
 		if c < utf8.RuneSelf {
-			if c >= ' ' && c != '"' && c != '\\' {
-				i++
+			if isPlain(c) {
+				i += plainPrefix(s[i:])
 				continue
 			}
 			b = append(b, s[start:i]...)
@@ -52,6 +53,25 @@ func AppendText[S ~string | ~[]byte](b []byte, s S) []byte {
 		i += size
 	}
 	return append(append(b, s[start:]...), '"')
+}
+
+// isPlain reports whether a byte is an ASCII character that needs no escape.
+func isPlain(c byte) bool { return c >= ' ' && c < utf8.RuneSelf && c != '"' && c != '\\' }
+
+// plainPrefix returns the number of plain bytes at the beginning of s. It examines eight at a time.
+func plainPrefix[S ~string | ~[]byte](s S) (n int) {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(s); n += 8 {
+		w := binary.LittleEndian.Uint64([]byte(s[n : n+8]))
+		// A subtraction sets the high bit of the first byte that is less than the subtrahend, and the XOR makes an equal byte zero.
+		if (w|(w-' '*ones)|((w^'"'*ones)-ones)|((w^'\\'*ones)-ones))&highBits != 0 {
+			break
+		}
+	}
+	for n < len(s) && isPlain(s[n]) {
+		n++
+	}
+	return n
 }
 
 // AppendFloat appends a number as encoding/json writes it. JSON has no NaN and no infinities,

@@ -3,6 +3,7 @@ package plainjson
 import (
 	"encoding/json"
 	"testing"
+	"unicode/utf8"
 
 	"pgregory.net/rapid"
 
@@ -22,6 +23,21 @@ func TestValidAgreesWithTheStandardLibrary(t *testing.T) {
 		}
 	}
 	check(nil)
+}
+
+func TestAppendTextAgreesWithTheStandardLibrary(t *testing.T) {
+	const plain = "abcdefghijklmnopqrstuvwxyz"
+	for c := range 256 {
+		for at := range len(plain) {
+			s := plain[:at] + string([]byte{byte(c)}) + plain[at:]
+			want, _ := Marshal(s)
+			var read, wanted string // Go versions differ in how they write an invalid byte
+			got := AppendText(nil, s)
+			if json.Unmarshal(got, &read) != nil || json.Unmarshal(want, &wanted) != nil || read != wanted || !utf8.Valid(got) {
+				t.Fatalf("%q gives %s, and not %s", s, got, want)
+			}
+		}
+	}
 }
 
 func TestSizeCountsTheBytesOfTheText(t *testing.T) {
