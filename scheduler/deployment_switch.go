@@ -60,8 +60,11 @@ func (s *State) deploy(c *Deploy) Result {
 			return refuse(Conflict, "deployment %s was changed meanwhile: deploy again", p.next.Pattern)
 		}
 		p.calls = s.live.callsIn(p.next.Pattern)
+		if !p.mayExclude() { // the search reads the body of each call
+			continue
+		}
 		// Force cannot let such a call fail: the program still has its method, which would run on the fields of the other type.
-		if n := s.findExcluded(p); n.caller != "" {
+		if n := s.findCaller(p.next.Pattern, p.calls, p.next.excludes); n.caller != "" {
 			return refuse(Conflict, "%s calls %.200s, but %s would serve only %s: end the calls of other types first%s",
 				n.caller, n.method, p.next.Pattern, p.next.Type, n.advice)
 		}
@@ -130,13 +133,10 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) Resul
 	return s.deploymentAllowed(&p.next)
 }
 
-// findExcluded is findCaller for the methods of the types that a pattern ceases to serve.
-func (s *State) findExcluded(p *patternSwitch) neededMethod {
+// mayExclude reports whether a pattern can cease to serve some types.
+func (p *patternSwitch) mayExclude() bool {
 	staysTheSame := p.next.Type == p.present().Type && p.next.Pattern == p.from
-	if p.next.Type == "" || staysTheSame { // the search reads the body of each call
-		return neededMethod{}
-	}
-	return s.findCaller(p.next.Pattern, p.calls, p.next.excludes)
+	return p.next.Type != "" && !staysTheSame
 }
 
 // objectionsTo returns the reasons against a switch that Force overrides.

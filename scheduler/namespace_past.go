@@ -39,8 +39,8 @@ type Moment struct {
 	exposed map[string]bool // members of loops, see groupGate.exposes
 }
 
-// MomentOf returns the present Moment. Its time grows with the groups of the running loops.
-func MomentOf(s *State) *Moment {
+// Moment returns the present Moment. Its time grows with the groups of the running loops.
+func (s *State) Moment() *Moment {
 	m := &Moment{clock: s.Clock, exposed: map[string]bool{}}
 	for name := range s.steps.steered { // sorted below
 		if s.gate.exposes(name) {

@@ -105,7 +105,7 @@ func TestOwnExecutablesTravel(t *testing.T) {
 			{Map{Command: []string{"site/tool"}, Grants: []string{"read:site"}}, "site/tool x", ""},
 		} {
 			_, cl := startStore(t)
-			m, err := check.Description(testContext(t), cl.farm, cl.Map(c.m, nil).describe())
+			m, err := check.Description(testContext(t), cl.farm, cl.Map(c.m, Values([]string{"x"})).describe())
 			if err != nil {
 				t.Errorf("%q: %v", c.m.Command, err)
 				continue
@@ -127,7 +127,7 @@ func TestMapChecksItsCommandLine(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		_, cl := startStore(t)
 		submission := func(m Map) (*api.Submit, error) {
-			plan, err := check.Description(testContext(t), cl.farm, cl.Map(m, nil).describe())
+			plan, err := check.Description(testContext(t), cl.farm, cl.Map(m, Values([]int{1})).describe())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -46,6 +46,8 @@ var notFromFields = map[string]string{
 	"JobSpec.fold_args":         "stage check",
 	"JobSpec.fold_matches_keys": "the leader",
 	"JobSpec.here":              "stage send",
+	"JobSpec.input_type":        "stage check",
+	"JobSpec.signature":         "stage check",
 	"JobSpec.parameters":        "the source of a program",
 }
 

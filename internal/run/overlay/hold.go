@@ -34,7 +34,7 @@ func (x *pin) moment() *scheduler.Moment {
 func (o *Overlay) Hold(scan, index uint64, current *scheduler.State, lock sync.Locker, settle func()) {
 	x := o.pin(index, lock, settle)
 	if x.hold == nil {
-		x.hold = &hold{scans: map[uint64]bool{}, moment: scheduler.MomentOf(current)}
+		x.hold = &hold{scans: map[uint64]bool{}, moment: current.Moment()}
 		o.past.held = append(o.past.held, x)
 	}
 	x.hold.scans[scan], x.hold.age = true, 0
