@@ -94,7 +94,8 @@ func TestFailedPipeLeavesNoWorkInAFarmOfItsOwn(t *testing.T) {
 	const states = "for j in first second; do farm job wait $j; farm job show -o {{.state}} $j; done"
 	f.shell(t, slow+"farm run --from - -- cat").has(t, 1, "has failed in job first (sleep '{n}')", "cancelled the earlier jobs first, second of the pipe")
 	f.shell(t, states).prints(t, "cancelled\ncancelled\n")
-	f.shell(t, slow+"farm run --from - -- echo {misspelt}").has(t, exitUsage, "cancelled the earlier jobs first, second of the pipe")
+	withNewIDs := strings.NewReplacer("first", "one", "second", "two").Replace(slow)
+	f.shell(t, withNewIDs+"farm run --from - -- echo {misspelt}").has(t, exitUsage, "cancelled the earlier jobs one, two of the pipe")
 	f.shell(t, "{ sleep 1; farm run --detach --id unread -- true; } | true; farm job show unread").has(t, 1, "submits no job", "there is no job unread")
 
 	// A job in a variable is the user's to cancel.
@@ -122,6 +123,7 @@ func TestPipelines(t *testing.T) {
 		"Repair": commandFarm.testRepairOfPipeline, "Inputs": commandFarm.testInputsOfStages, "Functions": commandFarm.testFunctionStages,
 		"Refusals": commandFarm.testRefusedStages, "Retry": commandFarm.testRetryOfPipeline, "Interrupt": commandFarm.testInterruptedPipeline,
 		"Here": commandFarm.testPipelineHere, "OtherStageHere": commandFarm.testOtherStageHere, "ReturningID": commandFarm.testReturningID,
+		"SparedJobs": commandFarm.testFailedPipeSparesOtherJobs,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -302,6 +304,17 @@ func (f commandFarm) testOtherStageHere(t *testing.T) {
 	f.shell(t, waiting+"farm run --from - -- cat").has(t, exitUsage, "cancelled the earlier job idle")
 	f.shell(t, waiting+"farm run --here --detach --from - -- cat").has(t, 0)
 	f.shell(t, "echo idle | farm run --from - -- cat").has(t, exitUsage, `"farm job cancel idle"`)
+}
+
+// A failed pipe cancels neither a job that its repetition needs, nor one for which another branch waits.
+func (f commandFarm) testFailedPipeSparesOtherJobs(t *testing.T) {
+	const stage, refused = "farm run --here --detach --queue spared ", " -- true | farm run --from - -- cat"
+	f.shell(t, "farm queue pause spared && "+stage+"--id index -- true && sleep 1.1").has(t, 0)
+	f.shell(t, stage+"--id search --after index"+refused).has(t, exitUsage, "cancelled the earlier job search of", `"farm job cancel index"`)
+
+	const branch = "{ read id; " + stage + "--id left --from $id -- cat >&2; echo $id; }"
+	r := f.shell(t, stage+"--id trunk -- echo | "+branch+" | "+stage+"--id right --from -"+refused)
+	r.has(t, exitUsage, "cancelled the earlier job right of", `"farm job cancel trunk"`)
 }
 
 func (f commandFarm) testReturningID(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -42,8 +43,9 @@ type jobOptions struct {
 	stopReading func() // ends a read of the inputs that waits for a pipe
 	endedEarly  bool   // the map has not come to its end, so it has decided itself what becomes of the job
 
-	pipedJob string // the ID on standard input, or ""
-	newID    string // without --id: the ID for a new job, if joinRunning has chosen one
+	pipedJob  string    // the ID on standard input, or ""
+	pipeBegan time.Time // with pipedJob: no command of the pipe has submitted a job before this time
+	newID     string    // without --id: the ID for a new job, if joinRunning has chosen one
 
 	addr   string
 	detach bool

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -22,6 +23,9 @@ import (
 
 // piped stands for the job whose ID is on standard input.
 const piped = "-"
+
+// pipeLead is the time by which one command of a pipe can be ahead of another, although the shell starts them together.
+const pipeLead = time.Second
 
 // maxPiped is the number of bytes of standard input that can belong to an ID.
 const maxPiped = 4096
@@ -68,6 +72,7 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 // earlier one has succeeded in submitting its job. The caller must call release when it no longer needs the farm.
 func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func(), err error) {
 	read := func() error {
+		o.pipeBegan = time.Now().Add(-pipeLead)
 		id, err := a.readID(ctx, o.verb)
 		o.pipedJob = id
 		for _, jobs := range [][]string{o.From, o.FromAll, o.After} {

@@ -81,7 +81,8 @@ func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection
 //
 // Usually they go on, and the command names them. But after Ctrl-C or an error, the user will repeat the pipe. So the command cancels
 // the jobs of a pipe that would then be in the way: on a local farm that stops now, they would run ahead of the new jobs at
-// its next start, and with --here they would write the same files. A job that another stage waits for always goes on.
+// its next start, and with --here they would write the same files. A job that another stage waits for always goes on. So does one that
+// is older than the pipe, such as a job in a variable of the shell, because the repeated pipe needs it.
 func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, o *jobOptions, failure error) {
 	if detached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (o.detach && failure == nil) {
 		return
@@ -98,10 +99,9 @@ func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection
 			if !goesOn(earlier) || slices.Contains(running, earlier.ID) {
 				continue
 			}
-			isAwaited := slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {
-				return goesOn(later) && !slices.Contains(cancelled, later.ID) && slices.Contains(slices.Concat(later.Earlier()), earlier.ID)
-			})
-			if failure != nil && id == o.pipedJob && (conn.IsTemporary() || earlier.Folder != "") && !isAwaited {
+			isOfPipe := id == o.pipedJob && earlier.Created.After(o.pipeBegan)
+			isInTheWay := failure != nil && isOfPipe && (conn.IsTemporary() || earlier.Folder != "")
+			if isInTheWay && !mayBeAwaited(ctx, conn, earlier.ID, cancelled) {
 				a.cancelJob(ctx, conn, earlier.ID)
 				cancelled = slices.Insert(cancelled, 0, earlier.ID)
 			} else {
@@ -120,6 +120,15 @@ func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection
 		}
 		a.io.Message(`%s: the earlier %s; "farm job cancel %s" ends that work`, where, list(running), strings.Join(running, " "))
 	}
+}
+
+// mayBeAwaited reports whether a stage besides the cancelled ones waits for a job, or whether the farm does not tell.
+// Only the job itself lists all its branches.
+func mayBeAwaited(ctx context.Context, conn *connect.Connection, id string, cancelled []string) bool {
+	j, err := conn.InspectJob(ctx, id)
+	return err != nil || slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {
+		return goesOn(later) && !slices.Contains(cancelled, later.ID) && slices.Contains(slices.Concat(later.Earlier()), id)
+	})
 }
 
 // goesOn reports whether a job has neither ended nor begun to end.
