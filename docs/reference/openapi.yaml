@@ -485,7 +485,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
         keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
     JobWait:
       type: object
@@ -571,7 +571,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
         after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
@@ -771,7 +771,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
         after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
@@ -835,7 +835,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
         duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
-        after: {type: array, items: {type: string}, description: "tasks on which the task depends; for a job, the jobs that must succeed before it"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
         after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
