@@ -2,12 +2,14 @@ package live
 
 import (
 	"context"
+	"fmt"
 	"go/types"
 	"reflect"
 
 	"farm/internal/run/arguments"
 	"farm/internal/wire/exact"
 	ns "farm/namespace"
+	"farm/namespace/value"
 )
 
 // productInputs converts the inputs of a stage, each when its call begins. The lists that all inputs get would
@@ -47,7 +49,13 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 		parameters = append(parameters, b.inst.vars[v.Name].v)
 	}
 	for x := range exact.Targets(input.Exact, parameters) {
-		b.setExactly(elementType(b.unit.In[x.Parameter].Type, x.Depth), x.Value, x.Unit) // another type keeps its JSON
+		to := value.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
+		if b.setExactly(to.Type, to.Value, x.Unit) || !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+			continue
+		}
+		if err := value.Argument.Decode(b.codec(b.env, b.live.lim.Value), x.Unit, 0, to); err != nil {
+			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, x.Parameter+1, err)
+		}
 	}
 	return nil
 }

@@ -83,6 +83,11 @@ func TestUnexportedFieldsNeverBecomeZero(t *testing.T) {
 		refused(fromAll(from(call("ShowHidden"), ofProgram), ofCell))
 		refused(fromAll(from(call("ShowHidden"), ofCell), ofProgram))
 		refused(from(call("PointToHidden"), ofCell))
+
+		edited := u.cell("MakeHidden") // its type has the same names, but is another one
+		edited.Source = strings.NewReplacer("hidden int", "hidden int32", "{n, -n}", "{n, int32(-n)}", "return h.hidden", "return 0").Replace(edited.Source)
+		ofEdited := u.run(edited, 1, 2)
+		u.want(u.run(fromAll(from(call("ShowHidden"), ofEdited), ofEdited)), `"-1 -2"`, `"-2 -2"`)
 	}
 }
 

@@ -150,9 +150,16 @@ func (c *caller) call(input []byte) protocol.Result {
 	}
 	for x := range exact.Targets(c.exact, c.args) {
 		decoded := reflect.New(x.Value.Type()).Elem()
-		if value.Decode(x.Unit, []value.Root{{Name: "result", Value: decoded}}, value.CodecLimits{}) == nil { // another type keeps its JSON
-			x.Value.Set(decoded)
+		to := value.Root{Name: "result", Value: decoded}
+		if value.Decode(x.Unit, []value.Root{to}, value.CodecLimits{}) != nil {
+			if !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+				continue
+			}
+			if err := value.Argument.Decode(value.Codec{}, x.Unit, 0, to); err != nil {
+				return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+			}
 		}
+		x.Value.Set(decoded)
 	}
 	return c.invoke()
 }
