@@ -62,8 +62,9 @@ func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	n := x.lastNumber.Add(1)
 	p := &pipeline{clean: fmt.Sprint("clean-", n), total: fmt.Sprint("total-", n)}
 	id := fmt.Sprint("square-", n)
+	backUp := strike{"nothing, for a backup", func(_ *fileJob, ctx context.Context, _ *rand.Rand) error { return p.backUp(ctx) }}
 	p.fileJob = &fileJob{fileWork: &commandWork, x: x, id: id, dir: filepath.Join(x.dir, id), inputs: 1_000,
-		strikes: []strike{strikeMachine, strikeLeader, {"nothing, for a backup", p.backUp}, strikeClient, strikeLeader, strikeFollower}}
+		strikes: []strike{strikeMachine, strikeLeader, backUp, strikeClient, strikeLeader, strikeFollower}}
 	if x.scenario.short {
 		p.inputs, p.strikes = 60, p.strikes[:4]
 	}
@@ -133,7 +134,7 @@ func (p *pipeline) command(ctx context.Context, dir string, env, args []string) 
 }
 
 // backUp takes a backup while inputs of the first stage run, and all stages have tasks that wait.
-func (p *pipeline) backUp(_ *fileJob, ctx context.Context, _ *rand.Rand) error {
+func (p *pipeline) backUp(ctx context.Context) error {
 	if err := os.Mkdir(p.restoredDir(), 0o700); err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func TestSlowScanOfReplacedValues(t *testing.T) {
 			s.NoRestart()
 			for row, err := range s.Types(x.ctx) {
 				if err != nil || row.Values[0].Type == "" || row.Values[0].Unit != nil {
-					return fmt.Errorf("types: %+v, %v", row, err)
+					return fmt.Errorf("types: %+v, %w", row, err)
 				}
 			}
 			x.must(x.Namespace("p0").Drop(x.ctx))

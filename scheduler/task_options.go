@@ -198,12 +198,7 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.namesake {
 		w.put(optNamesake, nil)
 	}
-	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
-		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))
-	}
-	if f := o.Fingerprint; f != nil && f.RanAt != 0 {
-		w.put(optReusedRun, wire.AppendInt(w.scratch[:0], f.RanAt))
-	}
+	o.writeOfReuse(w)
 	if o.race != nil {
 		w.put(optRace, o.race.append(nil))
 	}
@@ -212,6 +207,20 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 	if facts := o.remarks.get().stage; facts != nil {
 		w.put(optStage, facts.append(w.scratch[:0]))
+	}
+}
+
+// writeOfReuse writes the parts of the fingerprint that have tags of their own.
+func (o *TaskOptions) writeOfReuse(w *optionWriter) {
+	f := o.Fingerprint
+	if f == nil {
+		return
+	}
+	if f.Terms != (ReuseTerms{}) {
+		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))
+	}
+	if f.RanAt != 0 {
+		w.put(optReusedRun, wire.AppendInt(w.scratch[:0], f.RanAt))
 	}
 }
 

@@ -31,16 +31,16 @@ type preparedItem struct {
 	upload
 }
 
-// otherForm is the answer to a set whose item has an outdated form. The set has changed nothing.
-type otherForm struct{ form form.Form }
+// otherFormError is the answer to a set whose item has an outdated form. The set has changed nothing.
+type otherFormError struct{ form form.Form }
 
-func (otherForm) Error() string { return "the type of the variable has changed" }
+func (otherFormError) Error() string { return "the type of the variable has changed" }
 
-// doChange makes a call that changes the namespace. Its error can be otherForm.
+// doChange makes a call that changes the namespace. Its error can be otherFormError.
 func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
 	r, err := n.c.conn.Do(ctx, msg, true)
 	if answer := r.GetVariable(); answer != nil {
-		return nil, otherForm{answer.Unit}
+		return nil, otherFormError{answer.Unit}
 	}
 	return r, err
 }
@@ -127,7 +127,7 @@ func (n *Namespace) setPrepared(ctx context.Context, x *sentValue, q *api.SetKey
 		request := proto.CloneOf(q)
 		request.Prepared = &api.PreparedItem{Types: x.types(), Form: f, Item: p.manifest}
 		err = n.sendSet(ctx, request)
-		other, isOutdated := errors.AsType[otherForm](err)
+		other, isOutdated := errors.AsType[otherFormError](err)
 		if !isOutdated {
 			return err
 		}

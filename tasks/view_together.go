@@ -154,7 +154,7 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 		early.GetDelete().Rendezvous = g.r.held.request.Id
 	}
 	r, err := n.doChange(ctx, early)
-	if _, triesAgain := errors.AsType[otherForm](err); triesAgain {
+	if _, triesAgain := errors.AsType[otherFormError](err); triesAgain {
 		return nil, err
 	}
 	if err != nil || State(r.GetTask().GetState()).Final() { // an earlier call with its ID can have made the change

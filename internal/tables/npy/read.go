@@ -34,7 +34,7 @@ func Read(r io.Reader, limit int64) (*Array, error) {
 	switch n, err := io.ReadFull(r, make([]byte, 1)); {
 	case n > 0:
 		return nil, invalid("more data follows its array of the shape %s; save each array to a file of its own", shapeText(h.shape))
-	case err != io.EOF: //nolint:errorlint // a decompressor wraps this error if its stream is cut
+	case err != io.EOF: // a decompressor wraps this error if its stream is cut
 		return nil, err
 	}
 	h.toNative(list, data)

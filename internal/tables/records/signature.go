@@ -105,8 +105,7 @@ type comparison struct {
 func (c comparison) fit(from, to *Type) error {
 	from, to = from.complete(), to.complete()
 	pair := [2]string{from.Name, to.Name}
-	isOpen := from.writes || from.Kind == Any || from.Kind == Other || from.method != noMethod ||
-		to.Kind == Any || to.Kind == Other || to.method != noMethod
+	isOpen := from.writes || from.hasAnyForm() || to.hasAnyForm()
 	if c.seen[pair] || (isOpen && from.Kind != Time) || from.Quoted || to.Quoted {
 		return nil
 	}
@@ -126,12 +125,7 @@ func (c comparison) fit(from, to *Type) error {
 	case from.Kind == Struct && to.Kind == Struct:
 		return c.structs(from, to)
 	case from.Kind == Struct && to.Kind == Map:
-		for _, f := range from.Fields {
-			if err := c.fit(f.Type, to.Elem); err != nil {
-				return fmt.Errorf("field %s: %w", f.Name, err)
-			}
-		}
-		return nil
+		return c.fields(from, to.Elem)
 	case from.Kind == Map && to.Kind == Map:
 		return c.fit(from.Elem, to.Elem)
 	case from.Kind == to.Kind, from.isNumber() && to.isNumber(), from.Kind == String && to.Kind == Time:
@@ -141,6 +135,19 @@ func (c comparison) fit(from, to *Type) error {
 	}
 	return misfit(from, to)
 }
+
+// fields compares each field of a struct with one type.
+func (c comparison) fields(from, to *Type) error {
+	for _, f := range from.Fields {
+		if err := c.fit(f.Type, to); err != nil {
+			return fmt.Errorf("field %s: %w", f.Name, err)
+		}
+	}
+	return nil
+}
+
+// hasAnyForm reports whether a type does not show the form of its JSON.
+func (t *Type) hasAnyForm() bool { return t.Kind == Any || t.Kind == Other || t.method != noMethod }
 
 func misfit(from, to *Type) error { return fmt.Errorf("%s does not fit %s", from.Name, to.Name) }
 

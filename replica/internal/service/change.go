@@ -165,7 +165,7 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 	if headroom.IsRefusal(err) && x.awaitEarlierCall(id) {
 		return
 	}
-	if a, ok := errors.AsType[formAnswer](err); ok {
+	if a, ok := errors.AsType[otherFormError](err); ok {
 		n.answer(x.c, &api.Reply{Seq: x.c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Unit: a.form}}})
 		return
 	}

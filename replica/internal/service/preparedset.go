@@ -18,10 +18,10 @@ import (
 // call names the uploaded chunks. The leader plans that set with the first chunk in place of the value, and stores the
 // manifest as it is.
 
-// formAnswer ends a plan whose call has no item in the right form.
-type formAnswer struct{ form form.Form }
+// otherFormError ends a plan whose call has no item in the right form.
+type otherFormError struct{ form form.Form }
 
-func (formAnswer) Error() string { return namespace.ErrOtherForm.Error() }
+func (otherFormError) Error() string { return namespace.ErrOtherForm.Error() }
 
 // planPrepared plans a set whose client makes the item.
 func (x *change) planPrepared() (*scheduler.Submit, error) {
@@ -33,7 +33,7 @@ func (x *change) planPrepared() (*scheduler.Submit, error) {
 	release() // the content has no more than the first chunk of the variable, and the check reserves memory too
 	given := x.given(&now, p.Types)
 	if p.Item == nil {
-		return nil, formAnswer{given.Form(now.items, x.q.Key)}
+		return nil, otherFormError{given.Form(now.items, x.q.Key)}
 	}
 	m, err := transfer.DecodeManifest(p.Item)
 	switch {

@@ -169,7 +169,7 @@ func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.
 	case errors.Is(err, namespace.ErrReadsItself):
 		return x.planByWorker(given)
 	case errors.Is(err, namespace.ErrOtherForm):
-		return nil, formAnswer{given.Form(now.items, x.q.Key)}
+		return nil, otherFormError{given.Form(now.items, x.q.Key)}
 	case err != nil:
 		return nil, x.refuse(err)
 	}

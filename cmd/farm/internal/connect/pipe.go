@@ -49,8 +49,8 @@ func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() err
 	}
 	dir, _ := localdir.Find()
 	attached, err := localfarm.Attach(ctx, dir)
-	if err != nil { // Connect starts the farm, or reports the error
-		return func() {}, nil
+	if err != nil {
+		return func() {}, nil //nolint:nilerr // Connect starts the farm, or reports the error
 	}
 	f.follows = true
 	return attached.Release, nil

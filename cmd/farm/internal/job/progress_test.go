@@ -71,8 +71,8 @@ func TestStageLines(t *testing.T) {
 func TestLogGetsFewLinesOfStages(t *testing.T) {
 	var notes stageNotes
 	first, begun := &tasks.Job{ID: "a", Inputs: 9}, time.Now()
-	due := func(seconds time.Duration) bool {
-		return notes.due([]*tasks.Job{first, {ID: "b", Inputs: 9}}, begun.Add(seconds*time.Second))
+	due := func(seconds int) bool {
+		return notes.due([]*tasks.Job{first, {ID: "b", Inputs: 9}}, begun.Add(time.Duration(seconds)*time.Second))
 	}
 	got := []bool{due(0), due(100)}
 	first.Done++

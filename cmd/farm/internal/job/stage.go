@@ -131,8 +131,8 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *jobOptions, in *datafile.Inputs) error {
 	for i, id := range o.earlierJobs() {
 		j, err := conn.JobHandle(id).Get(ctx)
-		if err != nil { // the map explains it
-			return nil
+		if err != nil {
+			return nil //nolint:nilerr // the map explains it
 		}
 		if o.hasFleet() && j.Finished.IsZero() {
 			return cmdline.UsageErrorf(`%s: the workers of %s would serve only this stage, but job %s has not ended. Start "farm worker %[2]s" for the whole `+

@@ -1,7 +1,7 @@
 package ns
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -246,24 +247,19 @@ func (l *gatheredList) spill() (err error) {
 
 func (l *gatheredList) discard() {
 	if l.file != nil {
-		l.file.Close()
+		_ = l.file.Close() // its content is not needed
 		_ = os.Remove(l.file.Name())
 	}
 }
 
 func (l *gatheredList) print(out io.Writer) error {
-	w := bufio.NewWriter(out) // it keeps the first error for Flush
-	if !l.options.lines {
-		w.WriteString("[")
-	}
+	var list io.Reader = bytes.NewReader(l.text)
 	if l.file != nil {
-		if _, err := io.Copy(w, io.NewSectionReader(l.file, 0, math.MaxInt64)); err != nil {
-			return err
-		}
+		list = io.MultiReader(io.NewSectionReader(l.file, 0, math.MaxInt64), list)
 	}
-	w.Write(l.text)
 	if !l.options.lines {
-		w.WriteString("]\n")
+		list = io.MultiReader(strings.NewReader("["), list, strings.NewReader("]\n"))
 	}
-	return w.Flush()
+	_, err := io.Copy(out, list)
+	return err
 }

@@ -19,8 +19,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
 // File is an output file. Close it with Commit or Discard.
@@ -46,7 +45,7 @@ func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	case err != nil:
 		return nil, err
 	case old.IsDir():
-		return nil, &fs.PathError{Op: "write", Path: path, Err: unix.EISDIR}
+		return nil, &fs.PathError{Op: "write", Path: path, Err: syscall.EISDIR}
 	}
 	for _, f := range []*os.File{os.Stdout, os.Stderr} { // as in /dev/stdout
 		if own, err := f.Stat(); err == nil && os.SameFile(old, own) {
@@ -98,19 +97,6 @@ func create(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
 	return out, nil
 }
 
-// copyAttributes gives the temporary file the permissions and the owner of the old file. It
-// returns false if that is not possible, or if the old file has other names.
-func (f *File) copyAttributes(old fs.FileInfo) bool {
-	var was, is unix.Stat_t
-	if unix.Stat(f.path, &was) != nil || unix.Fstat(int(f.Fd()), &is) != nil || was.Nlink > 1 {
-		return false
-	}
-	if (was.Uid != is.Uid || was.Gid != is.Gid) && f.Chown(int(was.Uid), int(was.Gid)) != nil {
-		return false
-	}
-	return f.Chmod(old.Mode().Perm()) == nil
-}
-
 // maxLinks is the maximum number of symbolic links that follow resolves.
 const maxLinks = 40
 
@@ -137,7 +123,7 @@ func follow(path string) (string, error) {
 		}
 		path = to
 	}
-	return "", &fs.PathError{Op: "open", Path: path, Err: unix.ELOOP}
+	return "", &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
 }
 
 // Write writes to the new file. Its errors name the file that the caller knows.
@@ -177,7 +163,7 @@ func (f *File) Commit() error {
 		if err == nil {
 			return f.closeFile()
 		}
-		if !errors.Is(err, unix.EBUSY) { // a file that is mounted by itself, as in containers
+		if !errors.Is(err, syscall.EBUSY) { // a file that is mounted by itself, as in containers
 			return errors.Join(err, f.closeFile(), os.Remove(f.Name()))
 		}
 	}

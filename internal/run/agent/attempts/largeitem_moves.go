@@ -116,7 +116,8 @@ type blockFinder struct {
 // one usually contains the change.
 func (f *blockFinder) find(block []byte, oldOffset, earliest int) (at int, found bool) {
 	for _, shift := range [...]int{f.shift, f.growth} {
-		if at = oldOffset + shift; at >= earliest && at <= len(f.in) && bytes.HasPrefix(f.in[at:], block) {
+		at = oldOffset + shift
+		if at >= earliest && at <= len(f.in) && bytes.HasPrefix(f.in[at:], block) {
 			f.shift, f.misses, f.searchedAt = shift, 0, 0
 			return at, true
 		}

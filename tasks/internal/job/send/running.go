@@ -65,8 +65,8 @@ func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, j
 	for i, id := range job.From {
 		old, oldErr := farm.Job(ctx, id)
 		now, err := farm.Job(ctx, m.Spec.From[i])
-		if oldErr != nil || err != nil || !slices.Equal(old.Spec.GetArgv(), now.Spec.GetArgv()) { // the map itself reports an error
-			return nil
+		if oldErr != nil || err != nil || !slices.Equal(old.Spec.GetArgv(), now.Spec.GetArgv()) {
+			return nil //nolint:nilerr // the map itself reports an error
 		}
 	}
 	plan, err := check.Description(ctx, farm, m)

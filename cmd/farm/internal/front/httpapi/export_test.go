@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -17,13 +18,13 @@ func testExport(t *testing.T, u user) {
 		answer := reader.open("GET export/get/table-%5B13%5D/Money,Owner.csv?pages=true", "")
 		got := must(io.ReadAll(answer.Body))(t)
 		answer.Body.Close()
-		if answer.StatusCode != 200 || string(got) != table || answer.ContentLength != int64(len(table)) {
+		if answer.StatusCode != http.StatusOK || string(got) != table || answer.ContentLength != int64(len(table)) {
 			t.Errorf("status %d, length %d: %s", answer.StatusCode, answer.ContentLength, got)
 		}
 	}
 	head := u.open("HEAD export/get/table-%2A/Money.parquet", "")
 	head.Body.Close()
-	if head.StatusCode != 200 || head.ContentLength != -1 { // with a length, DuckDB would ask for ranges
+	if head.StatusCode != http.StatusOK || head.ContentLength != -1 { // with a length, DuckDB would ask for ranges
 		t.Errorf("HEAD has the status %d and the length %d", head.StatusCode, head.ContentLength)
 	}
 	next := u.open("HEAD export/get/table-%2A/Money.parquet", "")

@@ -161,14 +161,6 @@ func (s *JobStart) check() error {
 		return badRequest("the job has nothing to run: it needs call, handler or command")
 	case s.Call != "" && s.Source == "" && s.Handler == "" && len(s.Command) == 0:
 		return badRequest("the field call needs source, the program that declares the function")
-	case s.Inputs == nil && s.Files == nil && len(s.From)+len(s.FromAll)+len(s.After) == 0:
-		return badRequest("the job has no inputs: it needs inputs, files or from")
-	case len(s.From) > 0 && (s.Inputs != nil || s.Files != nil || s.Attach != nil):
-		return badRequest("the field from gives the job its inputs, so it cannot have inputs, files or attach")
-	case s.Files != nil && (s.Inputs != nil || s.Attach != nil):
-		return badRequest("the field files gives the job its inputs, so it cannot have inputs or attach")
-	case len(s.Files)+len(s.Attach) > 0 && len(s.Command) == 0:
-		return badRequest("only a command can have files or attach")
 	case (s.FoldNamespace == "") != (s.FoldCall == ""), s.FoldCall == "" && (s.FoldAnyOrder || s.FoldContinue):
 		return badRequest("a fold needs both fold_namespace and fold_call")
 	case s.Engine != "" && s.Source == "":
@@ -183,6 +175,20 @@ func (s *JobStart) check() error {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			return badRequest("a job cannot have the field %s", name)
 		}
+	}
+	return s.checkInputs()
+}
+
+func (s *JobStart) checkInputs() error {
+	switch {
+	case s.Inputs == nil && s.Files == nil && len(s.From)+len(s.FromAll)+len(s.After) == 0:
+		return badRequest("the job has no inputs: it needs inputs, files or from")
+	case len(s.From) > 0 && (s.Inputs != nil || s.Files != nil || s.Attach != nil):
+		return badRequest("the field from gives the job its inputs, so it cannot have inputs, files or attach")
+	case s.Files != nil && (s.Inputs != nil || s.Attach != nil):
+		return badRequest("the field files gives the job its inputs, so it cannot have inputs or attach")
+	case len(s.Files)+len(s.Attach) > 0 && len(s.Command) == 0:
+		return badRequest("only a command can have files or attach")
 	}
 	return nil
 }

@@ -131,5 +131,5 @@ func (r *run) explainSkipped(job string, skipped *tasks.InputError) error {
 	if err != nil || cause == nil {
 		return skipped
 	}
-	return fmt.Errorf("%w: job %s has no result for %.100s: %v; the same cell retries it", tasks.ErrSkipped, earlier, cause.Input, cause)
+	return fmt.Errorf("%w: job %s has no result for %.100s: %s; the same cell retries it", tasks.ErrSkipped, earlier, cause.Input, cause.Error())
 }
