@@ -63,9 +63,9 @@ help: ## list the targets
 build: ## build the farm command into bin/farm
 	$(GO) build $(LAZY) -o bin/farm ./cmd/farm
 
-# The generated type data must be that of Go 1.26, whichever version is installed.
+# The generated type data must be that of this release of Go, whichever version is installed.
 generate: ## update the generated files: protobuf, type data, example texts
-	GOTOOLCHAIN=go1.26.8 $(GO) generate ./...
+	GOTOOLCHAIN=go1.27.5 $(GO) generate ./...
 
 packages: ## build packages, archives and images into dist: PLATFORMS=host VERSION=v1.2.3
 	rm -rf dist

@@ -20,7 +20,7 @@ type AgeKey struct {
 
 // NewKey returns the texts of a new secret key and of its public key.
 func NewKey() (secret, public string, err error) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateX25519Identity() //nolint:staticcheck // a post-quantum public key is too long to read out, and needs age 1.3
 	if err != nil {
 		return "", "", err
 	}
@@ -61,7 +61,7 @@ func parseKey(line string) (key AgeKey, ok bool) {
 	if id, err := age.ParseHybridIdentity(line); err == nil {
 		return AgeKey{id.Recipient(), id}, true
 	}
-	if list, err := age.ParseRecipients(strings.NewReader(line)); err == nil {
+	if list, err := age.ParseRecipients(strings.NewReader(line)); err == nil { //nolint:staticcheck // users have X25519 keys
 		return AgeKey{public: list[0]}, true
 	}
 	return AgeKey{}, false

@@ -191,7 +191,6 @@ var outside = map[string][]string{
 	"golang.org/x/term":                   {"cmd/..."},
 	"golang.org/x/text":                   {"internal/base/text/unicode15", "internal/base/text/present", "internal/tables/...", "cmd/..."},
 	"github.com/klauspost/compress":       {"internal/base/sys/atomicfile", "backup", "compat", "internal/tables/...", "cmd/..."},
-	"github.com/go-json-experiment/json":  {"internal/tables/codecs"},
 	"github.com/xuri/excelize":            {"internal/tables/tablefile", "compat/oracle"},
 	"github.com/go-zeromq/zmq4":           {front + "jupyter/...", front + "httpapi", "chaos", "compat/oracle"},
 	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "tasks/export", "compat/oracle"},

@@ -1,16 +1,13 @@
-// Package codecs has the compressions, the encodings of text and the parser of JSON, whose libraries are large.
+// Package codecs has the compressions and the encodings of text, whose libraries are large.
 // Package scan gets them from its caller, because programs that use farm/tasks link it.
 package codecs
 
 import (
 	"bytes"
-	"cmp"
 	"compress/gzip"
-	"errors"
 	"fmt"
 	"io"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
@@ -53,36 +50,6 @@ func (noReplacements) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, er
 		err = scan.ErrUndefined
 	}
 	return nDst, nSrc, err
-}
-
-// JSON returns a parser that accepts what encoding/json accepts.
-func (All) JSON(r io.Reader) scan.JSONDecoder {
-	return jsonDecoder{jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
-}
-
-type jsonDecoder struct{ *jsontext.Decoder }
-
-func (d jsonDecoder) PeekKind() byte { return byte(d.Decoder.PeekKind()) }
-
-func (d jsonDecoder) SkipToken() error {
-	_, err := d.ReadToken()
-	return syntaxError(err)
-}
-
-func (d jsonDecoder) ReadValue() ([]byte, error) {
-	value, err := d.Decoder.ReadValue()
-	if err != nil {
-		return nil, syntaxError(err)
-	}
-	return value, nil
-}
-
-// syntaxError returns an error of jsontext as package scan needs it.
-func syntaxError(err error) error {
-	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		return &scan.SyntaxError{Offset: syntax.ByteOffset, Err: syntax.Err}
-	}
-	return cmp.Or(errors.Unwrap(err), err) // an error of the file
 }
 
 func encodingNamed(name string) (encoding.Encoding, error) {

@@ -25,10 +25,7 @@ func (r *Reader) openJSON(t *scan.Text, format Format, o *ReaderOptions) (scanne
 	j := &jsonReader{r: r, o: o}
 	j.split = j.isSequence(t, format)
 	hasLines := !j.split && cmp.Or(o.Format, FormatOf(r.name)) == Lines && !isIndented(t)
-	var err error
-	if j.values, err = t.Values(o.Codecs, j.split); err != nil {
-		return nil, err
-	}
+	j.values = t.Values(j.split)
 	j.values.HasLines = hasLines
 	j.values.Advice = func(line []byte) string { return formatAdvice(line, o.Type) }
 	if cmp.Or(o.JSONType, o.Type).Kind == Any {

@@ -19,7 +19,6 @@ type Codecs interface {
 	Unzstd(io.Reader) (io.Reader, error)
 	// Decoder returns the transformer from an encoding to UTF-8.
 	Decoder(encoding string) (transform.Transformer, error)
-	JSON(io.Reader) JSONDecoder
 }
 
 var errNoCodecs = errors.New("cannot be read without codecs")

@@ -43,7 +43,7 @@ func allRows(t testing.TB, in io.Reader, separator rune) (rows []scan.Row, err e
 }
 
 func allValues(t testing.TB, in io.Reader, split bool) (values []string, err error) {
-	v, err := open(t, in).Values(codecs.All{}, split)
+	v := open(t, in).Values(split)
 	for err == nil {
 		var value []byte
 		if value, _, err = v.Next(); err == nil {

@@ -2,31 +2,15 @@ package scan
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"slices"
 
 	"golang.org/x/text/transform"
 )
-
-// JSONDecoder is the part of a jsontext.Decoder that Values needs. A mistake in the text is a *SyntaxError.
-type JSONDecoder interface {
-	// PeekKind returns the first byte of the next array or object, or of its end.
-	PeekKind() byte
-	SkipToken() error
-	ReadValue() ([]byte, error)
-	InputOffset() int64
-}
-
-// SyntaxError is a mistake in JSON.
-type SyntaxError struct {
-	Offset int64
-	Err    error
-}
-
-func (e *SyntaxError) Error() string { return e.Err.Error() }
-func (e *SyntaxError) Unwrap() error { return e.Err }
 
 // BrokenLineError is the error for a line of JSON Lines that is no JSON. The reading can go on after it.
 type BrokenLineError struct{ *LineError }
@@ -40,9 +24,8 @@ type Values struct {
 	// HasLines means that each line is a value, as far as anything shows. Next keeps it up to date.
 	HasLines bool
 
-	codecs Codecs
 	t      *Text
-	parser JSONDecoder
+	parser *jsontext.Decoder
 	begun  bool   // Next has returned a value
 	split  bool   // the values are the elements of the arrays at the top
 	inside bool   // the parser is inside such an array
@@ -50,12 +33,14 @@ type Values struct {
 }
 
 // Values returns a reader for the rest of the text. With split it returns the elements of arrays.
-func (t *Text) Values(codecs Codecs, split bool) (*Values, error) {
-	if codecs == nil {
-		return nil, errNoCodecs
-	}
+func (t *Text) Values(split bool) *Values {
 	filtered := newText(transform.NewReader(drain{t}, &pythonFilter{}), t.line, t.limit)
-	return &Values{t: filtered, codecs: codecs, parser: codecs.JSON(filtered), split: split}, nil
+	return &Values{t: filtered, parser: newParser(filtered), split: split}
+}
+
+// newParser returns a parser that accepts what encoding/json accepts.
+func newParser(r io.Reader) *jsontext.Decoder {
+	return jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
 // drain reads a Text without keeping a window.
@@ -105,13 +90,16 @@ func (v *Values) Next() (value []byte, line int, err error) {
 
 // refuse returns the error for a value that the parser cannot read.
 func (v *Values) refuse(err error) error {
-	if _, isSyntax := errors.AsType[*SyntaxError](err); !isSyntax || !v.HasLines {
+	if _, isSyntax := errors.AsType[*jsontext.SyntacticError](err); !isSyntax || !v.HasLines {
 		return v.explain(err)
 	}
 	at, _ := v.t.PeekPast(0, blank)
 	v.t.take(at)
 	line := bytes.TrimSpace(v.restOfLine()) // the parser may have taken the next lines for the rest of a cut one
-	_, cause := v.codecs.JSON(bytes.NewReader(line)).ReadValue()
+	_, cause := newParser(bytes.NewReader(line)).ReadValue()
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](cause); ok {
+		cause = syntax.Err
+	}
 	if cause == nil || errors.Is(cause, io.ErrUnexpectedEOF) {
 		cause = errors.New("it ends inside a value, so it may be incomplete")
 	}
@@ -127,7 +115,7 @@ func (v *Values) skipBroken(err error) error {
 	}
 	v.t.Skip(n)
 	v.t.ahead, v.t.taken = 0, 0
-	v.parser = v.codecs.JSON(v.t)
+	v.parser = newParser(v.t)
 	return BrokenLineError{cause}
 }
 
@@ -145,7 +133,7 @@ func (v *Values) passBrackets() error {
 			v.t.take(at)
 			return Errorf(v.t.line, "comes after the end of the JSON array: %.60q", v.restOfLine())
 		}
-		if err := v.parser.SkipToken(); err != nil {
+		if _, err := v.parser.ReadToken(); err != nil {
 			return err
 		}
 		v.t.take(len(v.t.upTo(v.parser.InputOffset())))
@@ -186,21 +174,21 @@ func (v *Values) explain(err error) error {
 	if inner, ok := errors.AsType[*LineError](err); ok {
 		return inner
 	}
-	syntax, ok := errors.AsType[*SyntaxError](err)
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
 	if !ok {
-		return err
+		return cmp.Or(errors.Unwrap(err), err) // an error of the file
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		at, _ := v.t.PeekPast(0, blank+",")
 		v.t.take(at)
 		return Errorf(v.t.line, "is not JSON: the file ends inside a value, so it may be incomplete")
 	}
-	before := v.t.upTo(syntax.Offset)
+	before := v.t.upTo(syntax.ByteOffset)
 	number := v.t.line + bytes.Count(before, newline)
 	const shownBefore = 40
 	v.t.take(max(bytes.LastIndexByte(before, '\n')+1, len(before)-shownBefore))
 	line := bytes.TrimSpace(v.restOfLine())
-	return Errorf(number, "is not JSON: %.60q: %v%s", line, syntax, v.advice(line))
+	return Errorf(number, "is not JSON: %.60q: %v%s", line, syntax.Err, v.advice(line))
 }
 
 func (v *Values) advice(line []byte) string {

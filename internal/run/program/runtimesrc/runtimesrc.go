@@ -15,7 +15,7 @@ import (
 )
 
 // MinGo is the oldest release of Go that compiles the source.
-const MinGo = "go1.26"
+const MinGo = "go1.27"
 
 // Placeholder stands for the import path of package farm in the archive.
 const Placeholder = "FARM_IMPORT_PATH"
