@@ -88,7 +88,7 @@ func (c *comparison) libraryAt(s step) libraryUse {
 	old, now := c.Types[s.old], c.Types[s.now]
 	hasSameName := now.ID != "" && old.Text == now.Text
 	switch {
-	case c.forArguments, now.Message, hasSameName && now.Module == "":
+	case c.forArguments, old.Message, now.Message, hasSameName && now.Module == "":
 		return libraryUse{}
 	case now.Kind == schema.KindInterface && hasSameName && old.Version == now.Version: // it can hold the user's types
 		return libraryUse{}
