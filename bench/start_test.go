@@ -20,7 +20,7 @@ import (
 // tables and regular expressions at their first use, with sync.OnceValue.
 const (
 	initObjects        = 13_000
-	initBytes          = 2_000_000
+	initBytes          = 2_200_000
 	initPackageObjects = 1_600
 )
 
