@@ -1,9 +1,9 @@
 package tasks
 
 import (
-	"encoding/json"
 	"fmt"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/kinds"
 	"farm/namespace/value"
 )
@@ -25,7 +25,7 @@ func (i *Info) decodeValue(v any) error {
 	case i.Value == nil:
 		return fmt.Errorf("%w: task %s has no result", ErrNotFound, i.ID)
 	case i.Kind != string(kinds.Cell):
-		return json.Unmarshal(i.Value, v)
+		return plainjson.Unmarshal(i.Value, v)
 	}
 	return decodeCellResult(i.ID, value.CellResult{JSON: i.Value, Unit: i.exact, Shown: []byte(i.Shown)}, v)
 }

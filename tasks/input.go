@@ -48,7 +48,7 @@ func decodeInput[In any](input json.RawMessage, in *In) error {
 	if len(input) == 0 {
 		return nil
 	}
-	d := json.NewDecoder(bytes.NewReader(input))
+	d := json.NewDecoder(bytes.NewReader(plainjson.WithAliases(input, reflect.TypeFor[In]())))
 	d.DisallowUnknownFields()
 	if err := d.Decode(in); err != nil { // the attempt can be retried, because a worker with a newer type may exist
 		return fmt.Errorf("%w: the input does not fit type %s: %w", ErrInvalid, typeName[In](), err)

@@ -10,6 +10,7 @@ import (
 	"reflect"
 
 	"farm/api"
+	"farm/internal/base/text/plainjson"
 	"farm/namespace/value"
 )
 
@@ -151,7 +152,7 @@ type slicePart struct {
 
 // UnmarshalJSON reads a part that arrives as JSON.
 func (p *slicePart) UnmarshalJSON(j []byte) error {
-	return json.Unmarshal(j, p.decoded.Addr().Interface())
+	return plainjson.Unmarshal(j, p.decoded.Addr().Interface())
 }
 
 // joinParts sets a slice to the elements of all parts. It leaves the slice alone if all parts are nil.

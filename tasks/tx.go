@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/base/text"
+	"farm/internal/base/text/plainjson"
 	"farm/namespace/value"
 	"farm/tasks/internal/conn"
 )
@@ -194,7 +194,7 @@ func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode
 		case q.GetUnit():
 			return decode(q.Json, nil, v, mode)
 		case q != nil && !q.Drop:
-			return json.Unmarshal(q.Json, v)
+			return plainjson.Unmarshal(q.Json, v)
 		case tx.sets[variableName{namespace: n.name}].GetDrop():
 			return fmt.Errorf("get %s in %s: %w: the transaction has removed the namespace", key, n.name, ErrNotFound)
 		}

@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/headroom"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/chunk"
 	"farm/namespace/value"
 )
@@ -83,7 +84,7 @@ func (n *Namespace) get(ctx context.Context, key string, v any, mode value.Mode)
 		if err != nil {
 			return err
 		}
-		return json.Unmarshal(j, v)
+		return plainjson.Unmarshal(j, v)
 	})
 	if err != nil {
 		return fmt.Errorf("get %s in %s: %w", key, n.name, err)

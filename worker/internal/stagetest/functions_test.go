@@ -217,6 +217,38 @@ func TestHandlersInMemory(t *testing.T) {
 	u.want(u.run(fromAll(handler("list"), many)), "[0,2,4,…,76,78]")
 }
 
+// Cells write the key Amount for this field, while programs and handlers write its tag.
+func TestTagWithASymbolLosesNoValue(t *testing.T) {
+	type sale struct {
+		Amount float64 `json:"Amount (€)"`
+	}
+	u, mux := use(t), tasks.NewMux()
+	tasks.Declare[sale, sale]("tax", tasks.Task{}).Handle(mux, func(_ context.Context, s sale) (sale, error) { return sale{s.Amount + 1}, nil })
+	ctx, stop := context.WithCancel(t.Context())
+	served := make(chan error)
+	go func() { served <- u.Serve(ctx, mux, tasks.WorkerOptions{}) }()
+	kinds := []tasks.Map{u.cell("AddTax"), u.program("AddTax"), handler("tax")}
+	for i, first := range kinds {
+		earlier := u.run(first, sale{10})
+		for k, second := range kinds {
+			results := 0
+			for r, err := range u.JobResultsWith(ctx, u.run(from(second, earlier)).id, tasks.ResultOptions{}) {
+				u.must(err)
+				var got sale
+				if err := r.Decode(&got); err != nil || got.Amount != 12 {
+					t.Errorf("kind %d after kind %d gives %s, which is %v, %v", k, i, r.Value, got, err)
+				}
+				results++
+			}
+			if results != 1 {
+				t.Errorf("kind %d after kind %d gives %d results", k, i, results)
+			}
+		}
+	}
+	stop()
+	u.must(<-served)
+}
+
 func TestHandlersGetLargeResults(t *testing.T) {
 	u := use(t)
 	ctx, stop := context.WithCancel(t.Context())

@@ -1,6 +1,9 @@
 // Package jsonfields decides which fields of a struct encoding/json writes and reads, and under which names. It works
 // with any description of types: from reflect, from go/types, or from a stored value.
 //
+// Stored JSON must keep its meaning, so a tag such as `json:"Amount (€)"` leaves the name of the field as its key, as
+// in Go 1.26. Later versions of encoding/json take the tag, which is therefore an alias that all readers accept.
+//
 // It never looks at methods. A type with MarshalJSON has no fields in this sense, and callers must check that first.
 package jsonfields
 
@@ -55,6 +58,7 @@ const (
 type Field[T comparable] struct {
 	Declared[T]
 	Key   string // the name in JSON; the name in Go for a field that is Skipped or Unexported
+	Alias string // the name that encoding/json writes and expects, if that is not Key
 	Path  []int  // indexes of fields, outermost first, through embedded structs and pointers to them
 	Fate  Fate
 	Rival []int // if it is Shadowed or Clashing: the path of the other field
@@ -148,17 +152,35 @@ func Read[T comparable](d Declared[T], shape func(T) Shape[T]) (f Field[T], inne
 	key, rest, _ := strings.Cut(tag.Get("json"), ",")
 	if IsValidKey(key) {
 		f.Key, f.Tagged = key, true
+	} else if alias := aliasIn(key); alias != f.Key {
+		f.Alias = alias
 	}
 	options := strings.Split(rest, ",")
 	f.OmitEmpty, f.OmitZero = slices.Contains(options, "omitempty"), slices.Contains(options, "omitzero")
 	f.Quoted = slices.Contains(options, "string") && target.Kind == Scalar
-	return f, inner, embedsStruct && !f.Tagged
+	asksToEmbed := slices.Contains(options, "embed") && target.Kind == Struct
+	return f, inner, (embedsStruct || asksToEmbed) && !f.Tagged
+}
+
+// aliasIn returns what encoding/json takes from the name in a tag. If that has a quote or a backslash, it is only the
+// identifier at its beginning.
+func aliasIn(name string) string {
+	if !strings.ContainsAny(name, "\\'\"`") {
+		return name
+	}
+	for i, c := range name {
+		isPart := c == '_' || unicode.IsLetter(c) || (i > 0 && unicode.IsNumber(c))
+		if !isPart {
+			return name[:i]
+		}
+	}
+	return name
 }
 
 // IsSkipped reports whether a tag keeps its field out of JSON.
 func IsSkipped(tag reflect.StructTag) bool { return tag.Get("json") == "-" }
 
-// IsValidKey reports whether encoding/json accepts a name in a tag.
+// IsValidKey reports whether the name in a tag becomes the Key of its field.
 func IsValidKey(key string) bool {
 	return key != "" && !strings.ContainsFunc(key, func(c rune) bool {
 		isAlphanumeric := (unicode.IsLetter(c) || unicode.IsDigit(c)) && unicode15.Has(c)
@@ -200,14 +222,38 @@ func settleKeys[T comparable](all []Field[T]) {
 	}
 }
 
-// Find returns the field that encoding/json fills from a key, or nil. The fields must be Shown.
+// Find returns the Shown field that a key fills, or nil.
 func Find[T comparable](fields []Field[T], key string) *Field[T] {
-	i := slices.IndexFunc(fields, func(f Field[T]) bool { return f.Key == key })
-	if i < 0 {
-		i = slices.IndexFunc(fields, func(f Field[T]) bool { return strings.EqualFold(f.Key, key) })
+	var best *Field[T]
+	bestMatch := NoMatch
+	for i, f := range fields {
+		if match := MatchKey(key, f.Key, f.Alias); match > bestMatch && f.Fate == Shown {
+			best, bestMatch = &fields[i], match
+		}
 	}
-	if i < 0 {
-		return nil
+	return best
+}
+
+// Match tells how well a key of an object fits a field. The key fills the first field with the greatest Match.
+type Match byte
+
+// The matches.
+const (
+	NoMatch Match = iota
+	ByAlias
+	IgnoringCase
+	Exactly
+)
+
+// MatchKey compares a key with the Key and the Alias of a field.
+func MatchKey(key, own, alias string) Match {
+	switch {
+	case key == own:
+		return Exactly
+	case strings.EqualFold(key, own):
+		return IgnoringCase
+	case alias != "" && strings.EqualFold(key, alias):
+		return ByAlias
 	}
-	return &fields[i]
+	return NoMatch
 }

@@ -2,6 +2,7 @@ package jsonfields
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"go/ast"
@@ -24,7 +25,7 @@ import (
 // generatedTypes returns the source of the structs T0, T1 and so on, with few names, so that these often collide.
 func generatedTypes(r *rand.Rand, count int) string {
 	const family = 5 // the structs of a family embed each other
-	tags := []string{"", "", "", "", "-", "-,", "A", "B", "a", "x y", "€", `a\b`, ",string", "B,omitempty,string", "T1"}
+	tags := []string{"", "", "", "", "-", "-,", "A", "B", "a", "x y", "1'st", ",string", "B,omitempty,string", "T1", ",embed", "B,embed"}
 	name := func(i int) string { return string("Tt"[i%3/2]) + strconv.Itoa(i) }
 	var b strings.Builder
 	for i := range count {
@@ -34,7 +35,7 @@ func generatedTypes(r *rand.Rand, count int) string {
 		for _, plain := range []string{"A", "B", "C", "a", "_"} {
 			fields = append(fields, plain+" "+[]string{"int", "int", "*int", "Number"}[r.IntN(4)])
 		}
-		fields = append(fields, "Number", "number")
+		fields = append(fields, "Number", "number", "D *"+name(first+r.IntN(family)))
 		for other := first; other < first+family; other++ {
 			if other < i && r.IntN(2) == 0 {
 				fields = append(fields, name(other))
@@ -106,7 +107,7 @@ func membersOf(t *testing.T, object []byte) (members []string) {
 		if value[0] == '{' || value[0] == 'n' {
 			value = nil
 		}
-		members = append(members, fmt.Sprintf("%s=%s", key, value))
+		members = append(members, fmt.Sprintf("%s=%s", key, []byte(value)))
 	}
 	return members
 }
@@ -190,6 +191,17 @@ type (
 		cache  int
 	}
 )
+
+func TestAliasIsTheKeyOfEncodingJSON(t *testing.T) {
+	for _, name := range []string{"€", "Amount (€)", `a\b`, "Bob's", `say "x"`, "'a'", "é1_'", "F'", "x y", ""} {
+		typ := reflect.StructOf([]reflect.StructField{{Name: "F", Type: reflect.TypeFor[int](), Tag: reflect.StructTag("json:" + strconv.Quote(name))}})
+		j, err := json.Marshal(reflect.Zero(typ).Interface())
+		f := Of(typ, Reflected)[0]
+		if got := cmp.Or(f.Alias, f.Key) + "=0"; err != nil || got != membersOf(t, j)[0] {
+			t.Errorf("the tag %s gives %s, and not %s; %v", name, got, j, err)
+		}
+	}
+}
 
 func TestFatesOfReflectedFields(t *testing.T) {
 	var got []string

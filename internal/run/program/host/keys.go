@@ -67,7 +67,7 @@ func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string
 			continue
 		}
 		name := f.Key
-		isOwn := func(key string) bool { return strings.EqualFold(key, name) }
+		isOwn := func(key string) bool { return jsonfields.MatchKey(key, name, f.Alias) != jsonfields.NoMatch }
 		isSimilar := func(key string) bool { return !strings.HasPrefix(key, "_") && letters(key) == letters(name) }
 		if i := slices.IndexFunc(keys, isOwn); i >= 0 {
 			key, field = missedKey(f.Type, object[keys[i]])

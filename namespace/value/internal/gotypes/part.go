@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
@@ -294,7 +295,9 @@ func membersOf(pl *codec.Plan) (list []member) {
 func findMember(list []member, x namedPart) *member {
 	i := slices.IndexFunc(list, func(m member) bool { return m.Name == x.name })
 	if i < 0 {
-		i = slices.IndexFunc(list, func(m member) bool { return !m.hidden && strings.EqualFold(m.Name, x.name) })
+		i = slices.IndexFunc(list, func(m member) bool {
+			return !m.hidden && jsonfields.MatchKey(x.name, m.Name, m.Alias) != jsonfields.NoMatch
+		})
 	}
 	if i < 0 {
 		return nil

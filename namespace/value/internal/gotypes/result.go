@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
 )
@@ -67,7 +68,7 @@ func (r CellResult) Decode(v any) error {
 	case byMethods:
 		return decodeJSON(r.JSON, to, plans)
 	}
-	if !slices.ContainsFunc(plans, hasUsersPrivateField) && json.Unmarshal(whole(), v) == nil {
+	if !slices.ContainsFunc(plans, hasUsersPrivateField) && plainjson.Unmarshal(whole(), v) == nil {
 		return checkFilled(r.Unit, to.Type())
 	}
 	return errors.Join(checkFilled(r.Unit, to.Type()), ToGo(r.Unit, 0, v, asGo)) // it also reads NaN
@@ -104,14 +105,15 @@ func (r CellResult) decodeWithoutUnit(to reflect.Value, plans []*codec.Plan) err
 
 // decodeJSON is json.Unmarshal with farm's notation for NaN and the like, and with checkFilled.
 func decodeJSON(j []byte, to reflect.Value, plans []*codec.Plan) error {
-	err := json.Unmarshal(j, to.Interface())
+	native := plainjson.WithAliases(j, to.Type())
+	err := json.Unmarshal(native, to.Interface())
 	if err != nil && (ReadsJSON(to.Interface()) || valuejson.DecodeJSON(nil, to.Elem(), j) != nil) {
 		return err
 	}
 	if !slices.ContainsFunc(plans, func(pl *codec.Plan) bool { return pl.Kind == codec.Struct }) {
 		return nil
 	}
-	strict := json.NewDecoder(bytes.NewReader(j))
+	strict := json.NewDecoder(bytes.NewReader(native))
 	strict.DisallowUnknownFields()
 	if strict.Decode(reflect.New(to.Type().Elem()).Interface()) == nil { // much faster than checkFilled
 		return nil

@@ -237,7 +237,7 @@ func setByText(p part, to reflect.Value) error {
 	if f, ok := target.(*big.Float); ok && f.Prec() == 0 {
 		f.SetPrec(precisionFor(j))
 	}
-	return json.Unmarshal(j, target)
+	return plainjson.Unmarshal(j, target)
 }
 
 // precisionFor returns a precision with which a big.Float keeps all digits of a JSON text, or 0 if its default does.

@@ -597,12 +597,7 @@ func findField(fields []Field[*codec.Plan], key []byte, likely int) int {
 			return i
 		}
 	}
-	for i := range fields {
-		if strings.EqualFold(fields[i].Name, string(key)) {
-			return i
-		}
-	}
-	return -1
+	return indexOfKey(fields, string(key))
 }
 
 // fieldsOf returns the fields that keys can fill. It records the gaps that an object without keys would leave.

@@ -8,8 +8,9 @@ import (
 // Field is a struct field that encoding/json writes and reads. T identifies a type.
 type Field[T comparable] struct {
 	Name      string
-	Path      []int // indexes of fields, outermost first, through embedded structs and pointers to them
-	Type      T     // type of the field
+	Alias     string // as in jsonfields.Field
+	Path      []int  // indexes of fields, outermost first, through embedded structs and pointers to them
+	Type      T      // type of the field
 	OmitEmpty bool
 	OmitZero  bool
 	Quoted    bool // the tag option "string" applies
@@ -37,11 +38,22 @@ type structField[T comparable] struct {
 func Fields[T comparable](t T, shape func(T) Shape[T]) (fields []Field[T]) {
 	for _, f := range AllFields(t, shape) {
 		if f.Fate == jsonfields.Shown {
-			fields = append(fields, Field[T]{Name: f.Key, Path: f.Path, Type: f.Type,
+			fields = append(fields, Field[T]{Name: f.Key, Alias: f.Alias, Path: f.Path, Type: f.Type,
 				OmitEmpty: f.OmitEmpty, OmitZero: f.OmitZero, Quoted: f.Quoted})
 		}
 	}
 	return fields
+}
+
+// indexOfKey returns the index of the field that a key fills, or -1.
+func indexOfKey[T comparable](fields []Field[T], key string) int {
+	best, bestMatch := -1, jsonfields.NoMatch
+	for i := range fields {
+		if match := jsonfields.MatchKey(key, fields[i].Name, fields[i].Alias); match > bestMatch {
+			best, bestMatch = i, match
+		}
+	}
+	return best
 }
 
 // AllFields also returns the fields that JSON lacks.

@@ -407,11 +407,7 @@ func (r methodReader) object(v reflect.Value, n Node) {
 	fields := Fields(v.Type(), reflectShape)
 	for member := range slices.Chunk(r.json.children(n), 2) {
 		name, node := r.json.Text(member[0]), member[1]
-		i := slices.IndexFunc(fields, func(f Field[reflect.Type]) bool { return f.Name == name })
-		if i < 0 {
-			i = slices.IndexFunc(fields, func(f Field[reflect.Type]) bool { return strings.EqualFold(f.Name, name) })
-		}
-		switch {
+		switch i := indexOfKey(fields, name); {
 		case i < 0 && r.opt.Strict:
 			jsonFail(r.json.path(n), "%s has no field %q", v.Type(), Shorten(name))
 		case i < 0:

@@ -78,6 +78,12 @@ func PointToHidden(h *Hidden) int { return h.hidden }
 
 func Ignore(Hidden) {}
 
+type Sale struct {
+	Amount float64 `json:"Amount (€)"`
+}
+
+func AddTax(s Sale) Sale { return Sale{s.Amount + 1} }
+
 // Resume fails once after it has saved its argument.
 func Resume(n int) (int, error) {
 	var saved int

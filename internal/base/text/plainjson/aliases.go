@@ -1,0 +1,105 @@
+package plainjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"reflect"
+	"sync"
+
+	"farm/internal/base/text/jsonfields"
+)
+
+// Unmarshal is json.Unmarshal for JSON that farm may have written.
+func Unmarshal(j []byte, v any) error { return json.Unmarshal(WithAliases(j, reflect.TypeOf(v)), v) }
+
+// WithAliases returns JSON in which the fields of a type have the keys that encoding/json expects. These differ from
+// farm's keys only for a field with a [jsonfields.Field.Alias]. It returns invalid JSON unchanged.
+func WithAliases(j []byte, t reflect.Type) []byte {
+	if t == nil || !hasAlias(t) {
+		return j
+	}
+	r := renamer{in: j, parser: jsontext.NewDecoder(bytes.NewReader(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
+	if r.value(t) != nil {
+		return j
+	}
+	return append(r.out, j[r.copied:]...)
+}
+
+// knownAliases has the results of hasAlias by their types.
+var knownAliases sync.Map
+
+// hasAlias reports whether encoding/json can reach a field with an alias from a type.
+func hasAlias(t reflect.Type) bool {
+	found, known := knownAliases.Load(t)
+	if !known {
+		found = findAlias(t, map[reflect.Type]bool{})
+		knownAliases.Store(t, found)
+	}
+	return found.(bool)
+}
+
+func findAlias(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] || !hasParts(t) || t.Kind() == reflect.Interface || readsItself(reflect.Zero(t)) {
+		return false
+	}
+	seen[t] = true
+	if t.Kind() != reflect.Struct {
+		return findAlias(t.Elem(), seen)
+	}
+	for _, f := range FieldsOf(t) {
+		if f.Fate == jsonfields.Shown && (f.Alias != "" || findAlias(f.Type, seen)) {
+			return true
+		}
+	}
+	return false
+}
+
+// renamer copies JSON, and replaces keys by aliases.
+type renamer struct {
+	in, out []byte
+	copied  int // bytes of in that out stands for
+	parser  *jsontext.Decoder
+}
+
+func (r *renamer) value(t reflect.Type) error {
+	kind := r.parser.PeekKind()
+	switch {
+	case t == nil || !hasAlias(t) || (kind != '{' && kind != '['):
+		return r.parser.SkipValue()
+	case t.Kind() == reflect.Pointer:
+		return r.value(t.Elem())
+	case kind == '[' && t.Kind() == reflect.Struct:
+		return r.parser.SkipValue() // the decoder reports it
+	}
+	_, err := r.parser.ReadToken()
+	for err == nil && r.parser.PeekKind() != '}' && r.parser.PeekKind() != ']' {
+		if t.Kind() == reflect.Struct {
+			err = r.member(t)
+		} else {
+			err = r.value(t.Elem()) // it skips the key of a map, as it skips any text
+		}
+	}
+	if err == nil {
+		_, err = r.parser.ReadToken()
+	}
+	return err
+}
+
+func (r *renamer) member(t reflect.Type) error {
+	quoted, err := r.parser.ReadValue()
+	if err != nil {
+		return err
+	}
+	key, _ := jsontext.AppendUnquote(nil, quoted) // invalid text matches no field
+	f := jsonfields.Find(FieldsOf(t), string(key))
+	if f == nil {
+		return r.parser.SkipValue()
+	}
+	if f.Alias != "" {
+		end := int(r.parser.InputOffset())
+		r.out = AppendText(append(r.out, r.in[r.copied:end-len(quoted)]...), f.Alias)
+		r.copied = end
+	}
+	return r.value(f.Type)
+}
