@@ -137,7 +137,7 @@ func (c *Compiler) typecheckWith(conf types.Config, f *ast.File) (*types.Package
 	}
 	info := gosrc.NewInfo()
 	pkg, _ := conf.Check("main", c.fset, []*ast.File{f}, info)
-	return pkg, info, append(allowUnexported(list, info), laterInferences(f, info)...)
+	return pkg, info, allowUnexported(list, info)
 }
 
 // checkError returns the error for a file that does not type-check. If the cause is a member that

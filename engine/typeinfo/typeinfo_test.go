@@ -5,9 +5,7 @@ import (
 	"errors"
 	"go/types"
 	"os"
-	"runtime"
 	"slices"
-	"strings"
 	"testing"
 
 	"farm/engine/typeinfo"
@@ -17,9 +15,6 @@ import (
 
 // TestBlobsAreFresh fails if the files are not the output of go generate.
 func TestBlobsAreFresh(t *testing.T) {
-	if !strings.HasPrefix(runtime.Version(), "go1.26") {
-		t.Skip("the files describe Go 1.26, the oldest version that builds farm")
-	}
 	for file, list := range map[string][]string{"std.bin": packages.Allowed, "gonum.bin": packages.Gonum} {
 		want, err := blob.Make(list)
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // GoVersion is the version of the Go language in which programs are written.
-const GoVersion = "go1.26"
+const GoVersion = "go1.27"
 
 // Importer is a types.Importer for native packages and for packages that the VM compiles from
 // source. It is safe for concurrent use. All packages of one program must be checked with the same

@@ -11,7 +11,7 @@ import (
 
 const (
 	// GoVersion is the language version of cells.
-	GoVersion = "go1.26"
+	GoVersion = "go1.27"
 	// Reserved is the prefix of generated names.
 	Reserved = "__"
 )

@@ -359,6 +359,8 @@ func bytesFunc(name string) any {
 		return bytes_.Count
 	case "Cut":
 		return bytes_.Cut
+	case "CutLast":
+		return bytes_.CutLast
 	case "CutPrefix":
 		return bytes_.CutPrefix
 	case "CutSuffix":
@@ -3287,6 +3289,8 @@ func stringsFunc(name string) any {
 		return strings_.Count
 	case "Cut":
 		return strings_.Cut
+	case "CutLast":
+		return strings_.CutLast
 	case "CutPrefix":
 		return strings_.CutPrefix
 	case "CutSuffix":
@@ -3783,6 +3787,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Batak
 	case "Bengali":
 		return &unicode_.Bengali
+	case "Beria_Erfe":
+		return &unicode_.Beria_Erfe
 	case "Bhaiksuki":
 		return &unicode_.Bhaiksuki
 	case "Bidi_Control":
@@ -3873,6 +3879,8 @@ func unicodeVar(name string) any {
 		return &unicode_.FoldCategory
 	case "FoldScript":
 		return &unicode_.FoldScript
+	case "Garay":
+		return &unicode_.Garay
 	case "Georgian":
 		return &unicode_.Georgian
 	case "Glagolitic":
@@ -3891,6 +3899,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Gunjala_Gondi
 	case "Gurmukhi":
 		return &unicode_.Gurmukhi
+	case "Gurung_Khema":
+		return &unicode_.Gurung_Khema
 	case "Han":
 		return &unicode_.Han
 	case "Hangul":
@@ -3913,6 +3923,12 @@ func unicodeVar(name string) any {
 		return &unicode_.IDS_Binary_Operator
 	case "IDS_Trinary_Operator":
 		return &unicode_.IDS_Trinary_Operator
+	case "IDS_Unary_Operator":
+		return &unicode_.IDS_Unary_Operator
+	case "ID_Compat_Math_Continue":
+		return &unicode_.ID_Compat_Math_Continue
+	case "ID_Compat_Math_Start":
+		return &unicode_.ID_Compat_Math_Start
 	case "Ideographic":
 		return &unicode_.Ideographic
 	case "Imperial_Aramaic":
@@ -3947,6 +3963,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Khojki
 	case "Khudawadi":
 		return &unicode_.Khudawadi
+	case "Kirat_Rai":
+		return &unicode_.Kirat_Rai
 	case "L":
 		return &unicode_.L
 	case "LC":
@@ -4023,6 +4041,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Mn
 	case "Modi":
 		return &unicode_.Modi
+	case "Modifier_Combining_Mark":
+		return &unicode_.Modifier_Combining_Mark
 	case "Mongolian":
 		return &unicode_.Mongolian
 	case "Mro":
@@ -4063,6 +4083,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Ogham
 	case "Ol_Chiki":
 		return &unicode_.Ol_Chiki
+	case "Ol_Onal":
+		return &unicode_.Ol_Onal
 	case "Old_Hungarian":
 		return &unicode_.Old_Hungarian
 	case "Old_Italic":
@@ -4175,6 +4197,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Shavian
 	case "Siddham":
 		return &unicode_.Siddham
+	case "Sidetic":
+		return &unicode_.Sidetic
 	case "SignWriting":
 		return &unicode_.SignWriting
 	case "Sinhala":
@@ -4197,6 +4221,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Space
 	case "Sundanese":
 		return &unicode_.Sundanese
+	case "Sunuwar":
+		return &unicode_.Sunuwar
 	case "Syloti_Nagri":
 		return &unicode_.Syloti_Nagri
 	case "Symbol":
@@ -4213,6 +4239,8 @@ func unicodeVar(name string) any {
 		return &unicode_.Tai_Tham
 	case "Tai_Viet":
 		return &unicode_.Tai_Viet
+	case "Tai_Yo":
+		return &unicode_.Tai_Yo
 	case "Takri":
 		return &unicode_.Takri
 	case "Tamil":
@@ -4237,8 +4265,14 @@ func unicodeVar(name string) any {
 		return &unicode_.Tirhuta
 	case "Title":
 		return &unicode_.Title
+	case "Todhri":
+		return &unicode_.Todhri
+	case "Tolong_Siki":
+		return &unicode_.Tolong_Siki
 	case "Toto":
 		return &unicode_.Toto
+	case "Tulu_Tigalari":
+		return &unicode_.Tulu_Tigalari
 	case "TurkishCase":
 		return &unicode_.TurkishCase
 	case "Ugaritic":

@@ -1,5 +1,5 @@
 // Package blob creates the data of package typeinfo from the Go toolchain and the symbols of yaegi.
-// Only the generator and its test import it. It is not meant for users.
+// Only generators and a test import it. It is not meant for users.
 package blob
 
 import (
@@ -7,13 +7,17 @@ import (
 	"compress/flate"
 	"encoding/binary"
 	"fmt"
+	"go/ast"
+	"go/build"
 	"go/importer"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"io"
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -22,12 +26,13 @@ import (
 	"golang.org/x/tools/go/gcexportdata"
 
 	"farm/engine/typeinfo/packages"
+	celljson "farm/internal/base/text/celljson"
 )
 
 // Make returns the data for a list of packages. The output depends only on the toolchain and the
 // module versions.
 func Make(list []string) ([]byte, error) {
-	files, err := exportFiles(list)
+	load, err := Loader(list)
 	if err != nil {
 		return nil, err
 	}
@@ -37,9 +42,8 @@ func Make(list []string) ([]byte, error) {
 		raw.Write(b)
 	}
 	writeString([]byte(runtime.Version()))
-	from := importer.ForCompiler(token.NewFileSet(), "gc", func(p string) (io.ReadCloser, error) { return os.Open(files[p]) })
 	for _, p := range slices.Sorted(slices.Values(list)) {
-		pkg, err := from.Import(p)
+		pkg, err := load(p)
 		if err != nil {
 			return nil, err
 		}
@@ -64,6 +68,45 @@ func Make(list []string) ([]byte, error) {
 		return nil, err
 	}
 	return z.Bytes(), nil
+}
+
+// Loader returns a function that returns the packages in a list as cells see them.
+func Loader(list []string) (func(path string) (*types.Package, error), error) {
+	files, err := exportFiles(list)
+	if err != nil {
+		return nil, err
+	}
+	from := importer.ForCompiler(token.NewFileSet(), "gc", func(p string) (io.ReadCloser, error) { return os.Open(files[p]) })
+	return func(path string) (*types.Package, error) {
+		if path == celljson.Path {
+			return originalJSON(from)
+		}
+		return from.Import(path)
+	}, nil
+}
+
+// originalJSON returns encoding/json as GOEXPERIMENT=nojsonv2 selects it. There RawMessage, Marshaler and Unmarshaler
+// are types of that package, as in stored data, and no member needs encoding/json/v2, which cells cannot import.
+func originalJSON(from types.Importer) (*types.Package, error) {
+	ctx := build.Default
+	ctx.ToolTags = slices.DeleteFunc(slices.Clone(ctx.ToolTags), func(tag string) bool { return tag == "goexperiment.jsonv2" })
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", celljson.Path).Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	pkg, err := ctx.ImportDir(strings.TrimSpace(string(dir)), 0)
+	if err != nil {
+		return nil, err
+	}
+	fset := token.NewFileSet()
+	files := make([]*ast.File, len(pkg.GoFiles))
+	for i, name := range pkg.GoFiles {
+		if files[i], err = parser.ParseFile(fset, filepath.Join(pkg.Dir, name), nil, parser.SkipObjectResolution); err != nil {
+			return nil, err
+		}
+	}
+	conf := types.Config{Importer: from, IgnoreFuncBodies: true}
+	return conf.Check(celljson.Path, fset, files, nil)
 }
 
 func exportFiles(pkgs []string) (map[string]string, error) {

@@ -37,6 +37,7 @@ import (
 	encoding_gob_ "encoding/gob"
 	encoding_hex_ "encoding/hex"
 	encoding_json_ "encoding/json"
+	encoding_json_v2_ "encoding/json/v2"
 	encoding_pem_ "encoding/pem"
 	encoding_xml_ "encoding/xml"
 	errors_ "errors"
@@ -2146,8 +2147,8 @@ func symbols() map[string]map[string]reflect.Value {
 
 func interfaces() map[reflect.Value][]reflect.Type {
 	return map[reflect.Value][]reflect.Type{
-		reflect.ValueOf(encoding_json_.Marshal):   {reflect.TypeFor[encoding_json_.Marshaler](), reflect.TypeFor[encoding_.TextMarshaler]()},
-		reflect.ValueOf(encoding_json_.Unmarshal): {reflect.TypeFor[encoding_json_.Unmarshaler](), reflect.TypeFor[encoding_.TextUnmarshaler]()},
+		reflect.ValueOf(encoding_json_.Marshal):   {reflect.TypeFor[encoding_json_v2_.Marshaler](), reflect.TypeFor[encoding_.TextMarshaler]()},
+		reflect.ValueOf(encoding_json_.Unmarshal): {reflect.TypeFor[encoding_json_v2_.Unmarshaler](), reflect.TypeFor[encoding_.TextUnmarshaler]()},
 		reflect.ValueOf(encoding_xml_.Marshal):    {reflect.TypeFor[encoding_xml_.Marshaler](), reflect.TypeFor[encoding_.TextMarshaler]()},
 		reflect.ValueOf(encoding_xml_.Unmarshal):  {reflect.TypeFor[encoding_xml_.Unmarshaler](), reflect.TypeFor[encoding_.TextUnmarshaler]()},
 		reflect.ValueOf(fmt_.Errorf):              {reflect.TypeFor[fmt_.Formatter](), reflect.TypeFor[fmt_.Stringer]()},
