@@ -18,8 +18,6 @@ VERSION    ?=
 MAINTAINER ?=
 # New module path for "make module-path".
 MODULE ?=
-# Toolchain for "make test-next-go". The go command downloads it.
-NEXT_GO ?= go1.27.3
 # Path of golangci-lint. Without it, the go command builds the version in tools/go.mod.
 LINT ?= $(shell $(GO) tool -modfile=tools/go.mod -n golangci-lint)
 # Modules that "make lint" checks.
@@ -38,11 +36,7 @@ RACED_NIGHTLY := fsm replica worker tasks $(filter-out %/tables,$(wildcard inter
 STARTS  := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
 RACE     = $(filter-out %/gobuild,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(RACED))))))
 
-# The packages whose results depend on the Go version.
-VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value/... ./namespace/live ./worker ./tasks \
-  ./internal/run/sandbox/confine ./internal/tables/records ./internal/taskopts ./internal/base/text/unicode15 ./internal/base/text/directjson ./internal/base/text/plainjson
-
-# The race detector and the next Go compile everything again. Without inlining, that takes a third less time.
+# The race detector compiles everything again. Without inlining, that takes a third less time.
 # The standard library and the vm keep it, because tests spend their time there.
 QUICK := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
 # The compiler and the linker need less time if they seldom collect garbage. The build cache ignores this flag.
@@ -55,7 +49,7 @@ PROCESSORS = $(shell getconf _NPROCESSORS_ONLN)
 
 .DEFAULT_GOAL := help
 .PHONY: help build generate packages module-path clean test check nightly lint sim bench-peers bench-all
-.PHONY: command check-generate test-all test-race test-engines test-next-go test-packages
+.PHONY: command check-generate test-all test-race test-engines test-packages
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -91,7 +85,7 @@ check: ## run the gate: lint, generated files, all tests but the nightly ones, a
 nightly: ## run the rest for some hours, with a new seed; SEED=N repeats it
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(($$(od -An -N3 -tu4 /dev/urandom) + 2)); \
 	  echo "To repeat this run: make nightly SEED=$$seed"; \
-	  RAPID_SEED=$$seed $(MAKE) -k test-all test-race test-engines test-next-go test-packages \
+	  RAPID_SEED=$$seed $(MAKE) -k test-all test-race test-engines test-packages \
 	    TAGS='-tags slow' ALL='-p 1 -timeout 4h' RACED='$(RACED_NIGHTLY)'
 
 lint: ## check farm's own rules and the types for macOS and Windows, and run golangci-lint with vet and gofmt
@@ -157,13 +151,6 @@ test-engines:
 	bin/gotest -engine programs -sample 10 -wrong 0 -out bin/gotest-programs.json
 	$(GOTEST) -tags slow -gcflags=./engine/vm/...=-d=checkptr ./engine/vm/...
 	export GOGC=1 GODEBUG=clobberfree=1 && $(GOTEST) -tags slow ./engine/vm/...
-
-# The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
-test-next-go:
-	export GOTOOLCHAIN=$(NEXT_GO) && $(GOTEST) -tags slow $(QUICK) -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
-	export GOTOOLCHAIN=$(NEXT_GO) && $(GOTEST) -tags slow $(QUICK) -run GoVersion ./scheduler
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) build $(QUICK) -o bin/farm-$(NEXT_GO) ./cmd/farm
-	export FARM_TEST_NEXT_GO="$(CURDIR)/bin/farm-$(NEXT_GO)" && $(GOTEST) -tags slow -run '^TestMixedGoVersions$$' ./compat
 
 # The packages of this platform, the unit, the manifests, and farm under another module path.
 test-packages:

@@ -2,9 +2,7 @@ package compat
 
 import (
 	"context"
-	"debug/buildinfo"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -15,9 +13,6 @@ import (
 	"farm/localfarm"
 	"farm/tasks"
 )
-
-// nextGoVariable is the environment variable with the path of a farm command that the other Go version has built.
-const nextGoVariable = "FARM_TEST_NEXT_GO"
 
 // buildVariant builds the farm command of this checkout with more flags.
 func buildVariant(t *testing.T, flags ...string) string {
@@ -56,26 +51,14 @@ func step() string {
 	return fmt.Sprintf("%d %v %T %v %q %d", w.N, m, held, w.R, out.String(), sum.Sum32())
 }`
 
-// TestMixedGoVersions moves namespaces between a node of the other Go version, and nodes of the last
-// release and of this build. They must give the same results as namespaces that stay on the release.
+// TestMixedGoVersions moves namespaces between nodes of the last release, whose cells are Go 1.26, and of this build.
+// They must give the same results as namespaces that stay on the release.
 func TestMixedGoVersions(t *testing.T) {
 	tier.Nightly(t)
-	next := os.Getenv(nextGoVariable)
-	if next == "" {
-		t.Skip("needs a second Go toolchain: run make test-next-go")
-	}
-	built, err := buildinfo.ReadFile(next)
-	if err != nil {
-		t.Fatal(err)
-	}
-	toolchain := built.GoVersion
 	m := startMixed(t)
-	const currentNode = 1
-	m.upgrade(currentNode)
-	m.change(newNode, next, currentBuild+" with "+toolchain)
-	m.on(newNode, func() { m.expect("", `import "runtime"; runtime.Version()`, `"`+toolchain+`"`) })
+	m.upgrade(newNode)
 
-	route := []int{newNode, oldNode, newNode, currentNode, newNode, oldNode}
+	route := []int{newNode, oldNode, newNode, oldNode}
 	for _, engine := range []string{"ssa", "yaegi"} {
 		start := func(namespace string) {
 			_, err := m.Run(m.ctx, tasks.Task{Namespace: namespace + engine, Engine: engine, Source: traveller})
@@ -98,12 +81,14 @@ func TestMixedGoVersions(t *testing.T) {
 				m.expect("from-new-"+engine, "step()", want[i])
 			})
 		}
-		for _, client := range []string{m.old, current, next} {
+		for _, client := range []string{m.old, current} {
 			if out, err := m.command(client, "get", "from-new-"+engine, "lines"); err != nil {
 				t.Errorf("farm get: %v: %s", err, out)
 			}
 		}
 	}
+
+	m.checkCodeOfGo127()
 
 	// Each node writes the refusal of the scheduler into its state, with the name in quotes.
 	m.lead(oldNode)
@@ -114,6 +99,36 @@ func TestMixedGoVersions(t *testing.T) {
 		}
 	})
 	m.compare()
+}
+
+// checkCodeOfGo127 checks that the last release refuses what only Go 1.27 has, and leaves it in the namespace.
+func (m *mixed) checkCodeOfGo127() {
+	const counter = `type A struct{ N int }; type B struct{ A }; n := 0; `
+	declarations := map[string]string{
+		"method":   `func (a A) Plus[T ~int](k T) T { return T(a.N) + k }; func f(k int) int { return A{1}.Plus(k) }`,
+		"value":    `import "math/rand/v2"; draw := rand.New(rand.NewPCG(1, 2)).N[int]; func f(k int) int { return k + 1 + draw(1) }`,
+		"key":      `func f(k int) int { return B{N: k + 1}.N }`,
+		"function": `import "strings"; cut := strings.CutLast; func f(k int) int { a, _, _ := cut("a/b", "/"); return k + len(a) }`,
+	}
+	m.on(newNode, func() {
+		for name, source := range declarations {
+			m.expect(name, counter+source+"; n = f(n); n", "1")
+		}
+	})
+	m.on(oldNode, func() {
+		for name := range declarations {
+			_, err := m.Run(m.ctx, tasks.Task{Namespace: name, Source: "n = f(n)"})
+			if err == nil {
+				m.t.Errorf("%s: the last release has run code of Go 1.27", name)
+			}
+			m.note("%s: %v", name, err)
+		}
+	})
+	m.on(newNode, func() {
+		for name := range declarations {
+			m.expect(name, "n = f(n); n", "2")
+		}
+	})
 }
 
 // TestUnknownGoVersion runs a build in which a standard type differs from the stored one, as it can

@@ -4,10 +4,12 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"slices"
 	"strings"
 
 	"farm/engine/internal/gosrc"
 	"farm/engine/typeinfo/packages"
+	celljson "farm/internal/base/text/celljson"
 )
 
 const (
@@ -47,6 +49,7 @@ var forbiddenMembers = map[string]string{
 	"archive/zip.RegisterDecompressor":  affectsProcess + ": use the method of Reader",
 	"encoding/gob.Register":             affectsProcess,
 	"encoding/gob.RegisterName":         affectsProcess,
+	"hash/maphash.ComparableHasher":     "the engines cannot hash values of every type" + useProgram,
 	"image.RegisterFormat":              affectsProcess,
 	"os.Stdin":                          "a cell has no standard input",
 	"os.Setenv":                         "a cell has no environment",
@@ -71,6 +74,25 @@ var forbiddenMembers = map[string]string{
 	"log.Output":                        noLogger,
 	"log.Lshortfile":                    showsEngineStack,
 	"log.Llongfile":                     showsEngineStack,
+}
+
+// laterJSON lists the members of encoding/json that belong to encoding/json/v2 or encoding/json/jsontext. The type data lacks them.
+var laterJSON = strings.Fields(`Options DefaultOptionsV1 CallMethodsWithLegacySemantics FormatByteArrayAsArray FormatBytesWithLegacySemantics
+	FormatDurationAsNano MatchCaseSensitiveDelimiter MergeWithLegacySemantics OmitEmptyWithLegacySemantics ParseBytesWithLooseRFC4648
+	ParseTimeWithLooseRFC3339 ReportErrorsWithLegacySemantics StringifyWithLegacySemantics UnmarshalArrayFromAnyLength
+	Number.MarshalJSONTo Number.UnmarshalJSONFrom UnmarshalTypeError.Err UnmarshalTypeError.Unwrap RawMessage.Canonicalize RawMessage.Clone
+	RawMessage.Compact RawMessage.Format RawMessage.Indent RawMessage.IsValid RawMessage.Kind RawMessage.String`)
+
+// whyHidden explains why cells do not see a member ("F" or "T.M") that a package lacks for them. It returns "" if
+// compiled Go lacks it too.
+func whyHidden(p *types.Package, name string) string {
+	switch {
+	case isPartial(p):
+		return whyMemberForbidden(p.Path(), name)
+	case p.Path() == celljson.Path && slices.Contains(laterJSON, name):
+		return "cells have encoding/json without the additions of encoding/json/v2" + useProgram
+	}
+	return ""
 }
 
 const (

@@ -69,7 +69,7 @@ func (c *Compiler) hiddenMember(info *types.Info, f *ast.File) error {
 			return true
 		}
 		what, why := hiddenMemberName(info, s)
-		if what != "" {
+		if why != "" {
 			first, at = &NotAllowedError{What: what, Why: why, Pos: c.positionText(s.Sel.Pos())}, s.Sel.Pos()
 		}
 		return true
@@ -83,11 +83,11 @@ func (c *Compiler) hiddenMember(info *types.Info, f *ast.File) error {
 func hiddenMemberName(info *types.Info, s *ast.SelectorExpr) (what, why string) {
 	if id, ok := s.X.(*ast.Ident); ok {
 		if p, ok := info.Uses[id].(*types.PkgName); ok {
-			if !isPartial(p.Imported()) || p.Imported().Scope().Lookup(s.Sel.Name) != nil {
+			if p.Imported().Scope().Lookup(s.Sel.Name) != nil {
 				return "", ""
 			}
 			what = p.Imported().Path() + "." + s.Sel.Name
-			return what, whyMemberForbidden(p.Imported().Path(), s.Sel.Name)
+			return what, whyHidden(p.Imported(), s.Sel.Name)
 		}
 	}
 	t := info.TypeOf(s.X)
@@ -98,14 +98,14 @@ func hiddenMemberName(info *types.Info, s *ast.SelectorExpr) (what, why string) 
 		t = p.Elem()
 	}
 	n, ok := types.Unalias(t).(*types.Named)
-	if !ok || n.Obj().Pkg() == nil || !isPartial(n.Obj().Pkg()) {
+	if !ok || n.Obj().Pkg() == nil {
 		return "", ""
 	}
 	if o, _, _ := types.LookupFieldOrMethod(n, true, n.Obj().Pkg(), s.Sel.Name); o != nil && o.Exported() {
 		return "", ""
 	}
 	name := n.Obj().Name() + "." + s.Sel.Name
-	return n.Obj().Pkg().Path() + "." + name, whyMemberForbidden(n.Obj().Pkg().Path(), name)
+	return n.Obj().Pkg().Path() + "." + name, whyHidden(n.Obj().Pkg(), name)
 }
 
 // findForeignChange returns the first assignment to a variable of another package, or nil. The

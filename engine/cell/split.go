@@ -126,19 +126,28 @@ func declaresFunc(toks []scannedToken) bool {
 	if at(1) == token.IDENT {
 		return true
 	}
-	depth := 0
-	for i := 1; i < len(toks); i++ {
+	name := afterBrackets(toks, 1)
+	params := name + 1
+	if at(params) == token.LBRACK { // type parameters, or the type arguments of a literal's result
+		params = afterBrackets(toks, params)
+	}
+	return at(name) == token.IDENT && at(params) == token.LPAREN
+}
+
+// afterBrackets returns the index of the token after the brackets that open at index i.
+func afterBrackets(toks []scannedToken, i int) int {
+	for depth := 0; i < len(toks); i++ {
 		switch toks[i].tok {
-		case token.LPAREN:
+		case token.LPAREN, token.LBRACK:
 			depth++
-		case token.RPAREN:
+		case token.RPAREN, token.RBRACK:
 			depth--
 		}
 		if depth == 0 {
-			return at(i+1) == token.IDENT && at(i+2) == token.LPAREN
+			break
 		}
 	}
-	return false
+	return i + 1
 }
 
 // endOfCell stands for the end of the source in syntax errors.

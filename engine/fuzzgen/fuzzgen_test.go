@@ -92,7 +92,7 @@ func compareWithGo(t *testing.T, data []byte, n int) {
 func runCompiled(t *testing.T, src string) string {
 	t.Helper()
 	dir := t.TempDir()
-	for name, text := range map[string]string{"main.go": src, "go.mod": "module programs\n\ngo 1.26\n"} {
+	for name, text := range map[string]string{"main.go": src, "go.mod": "module programs\n\ngo 1.27\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ type FuncDescription struct {
 	// Name identifies the code. A function or method has a name such as "f", "T.M" or
 	// "slices.Values[int]". "f#1#2" is the second function literal inside the first literal of f.
 	// "bound T M" is a method value, and "method T M" is a method expression. "instance T M" is the
-	// method of a generic type with arguments.
+	// method of a generic type with arguments, or a generic method. M has the method's own type arguments, as in "Map[int]".
 	Name string
 	// Declared is the function or method of package main that contains the code, or nil.
 	Declared *types.Func
@@ -114,13 +114,16 @@ func describeCode(fn *ssa.Function) (f FuncDescription, err error) {
 	if obj == nil || obj.Pkg() == nil {
 		return f, errors.New("a function without a declaration")
 	}
+	args := root.TypeArgs()
+	args = args[len(args)-obj.Signature().TypeParams().Len():] // those of the receiver come first
+	method := func(kind string, recv types.Type) (string, []types.Type) {
+		return kind + " " + fullTypeString(recv) + " " + obj.Name() + typeArgList(args), append([]types.Type{recv}, args...)
+	}
 	switch {
 	case strings.HasPrefix(root.Synthetic, "bound method wrapper"):
-		f.Name = "bound " + fullTypeString(root.FreeVars[0].Type()) + " " + obj.Name()
-		f.Types = []types.Type{root.FreeVars[0].Type()}
+		f.Name, f.Types = method("bound", root.FreeVars[0].Type())
 	case strings.HasPrefix(root.Synthetic, "thunk"):
-		f.Name = "method " + fullTypeString(root.Params[0].Type()) + " " + obj.Name()
-		f.Types = []types.Type{root.Params[0].Type()}
+		f.Name, f.Types = method("method", root.Params[0].Type())
 	case strings.HasPrefix(obj.Name(), ReservedPrefix) && !strings.HasPrefix(obj.Name(), KeptPrefix):
 		if literal == nil {
 			return f, errors.New("a function that exists only while its cell runs")
@@ -128,23 +131,46 @@ func describeCode(fn *ssa.Function) (f FuncDescription, err error) {
 		f.Name, f.Literal = literalPath, literal
 		return f, nil
 	case root.Signature.Recv() != nil && root.Origin() != nil:
-		recv := root.Signature.Recv().Type()
-		f.Name = "instance " + fullTypeString(recv) + " " + obj.Name()
-		f.Types = []types.Type{recv}
+		f.Name, f.Types = method("instance", root.Signature.Recv().Type())
 	default:
-		f.Name, f.Types = shortName(obj), root.TypeArgs()
-		for i, a := range root.TypeArgs() {
-			f.Name += []string{"[", ","}[min(i, 1)] + fullTypeString(a)
-		}
-		if len(root.TypeArgs()) > 0 {
-			f.Name += "]"
-		}
+		f.Name, f.Types = shortName(obj)+typeArgList(args), args
 	}
 	f.Name += path
 	if obj.Pkg().Path() == MainPath && !types.IsInterface(receiverType(obj)) {
 		f.Declared = obj
 	}
 	return f, nil
+}
+
+// typeArgList returns type arguments in brackets, or "" if there are none.
+func typeArgList(args []types.Type) string {
+	if len(args) == 0 {
+		return ""
+	}
+	texts := make([]string, len(args))
+	for i, a := range args {
+		texts[i] = fullTypeString(a)
+	}
+	return "[" + strings.Join(texts, ",") + "]"
+}
+
+// cutTypeArgList splits a name before the result of typeArgList at its end.
+func cutTypeArgList(name string) (before, list string) {
+	depth := 0
+	for i := len(name) - 1; i >= 0; i-- {
+		switch name[i] {
+		case ']':
+			depth++
+		case '[':
+			depth--
+		}
+		if depth == 0 && name[i] == '[' {
+			return name[:i], name[i:]
+		} else if depth == 0 {
+			break
+		}
+	}
+	return name, ""
 }
 
 func receiverType(f *types.Func) types.Type {
@@ -278,16 +304,18 @@ func (p *Incremental) findDeclaredCode(name string, scope []types.Object) (*ssa.
 
 // findMethodCode returns the code of a method. The name consists of the receiver's type and the method's name.
 func (p *Incremental) findMethodCode(kind, name string, scope []types.Object) (*ssa.Function, error) {
-	i := strings.LastIndexByte(name, ' ')
-	if i < 0 || !token.IsIdentifier(name[i+1:]) {
+	name, args := cutTypeArgList(name)
+	recv, method, ok := strings.CutLast(name, " ")
+	if !ok || !token.IsIdentifier(method) {
 		return nil, errors.New("invalid name of a method")
 	}
-	recv, method := name[:i], name[i+1:]
-	switch kind {
-	case "bound":
-		return p.functionOf(recv, "__r."+method, scope)
-	case "method":
-		return p.functionOf("int", "("+recv+")."+method, scope)
+	switch {
+	case kind == "bound":
+		return p.functionOf(recv, "__r."+method+args, scope)
+	case kind == "method":
+		return p.functionOf("int", "("+recv+")."+method+args, scope)
+	case args != "":
+		return p.genericMethodCode(recv, method+args, scope)
 	}
 	t, _, err := p.ParseType(recv, scope)
 	if err != nil {
@@ -296,6 +324,20 @@ func (p *Incremental) findMethodCode(kind, name string, scope []types.Object) (*
 	for m := range types.NewMethodSet(t).Methods() {
 		if m.Obj().Name() == method && len(m.Index()) == 1 {
 			return p.prog.MethodValue(m), nil
+		}
+	}
+	return nil, fmt.Errorf("the type %s has no method %s", recv, method)
+}
+
+// genericMethodCode returns the instance of a generic method. Package ssa creates it only for code that uses it.
+func (p *Incremental) genericMethodCode(recv, method string, scope []types.Object) (*ssa.Function, error) {
+	wrapper, err := p.functionOf(recv, "__r."+method, scope)
+	if err != nil {
+		return nil, err
+	}
+	for _, in := range wrapper.Blocks[0].Instrs {
+		if call, ok := in.(*ssa.Call); ok {
+			return call.Call.StaticCallee(), nil
 		}
 	}
 	return nil, fmt.Errorf("the type %s has no method %s", recv, method)

@@ -60,7 +60,7 @@ func init() {
 	addSortIntrinsics()
 	intrinsics["sync.OnceValue"], intrinsics["sync.OnceValues"] = onceValue, onceValue
 	intrinsics["errors.AsType"] = errorsAsType
-	intrinsics["math/rand/v2.N"] = randN
+	intrinsics["math/rand/v2.N"], intrinsics["(*math/rand/v2.Rand).N"] = randN, randN
 	for name, make := range atomicPointerMethods {
 		intrinsics["(*sync/atomic.Pointer[T])."+name] = make
 	}
@@ -317,13 +317,18 @@ func errorsAsType(m *Machine, fn *ssa.Function) nativeFunc {
 	}
 }
 
-func randN(m *Machine, fn *ssa.Function) nativeFunc {
-	isSigned := isSignedType(fn.TypeArgs()[0])
-	return func(_ *thread, _, nregs rtype.Pointer) {
+// randN implements the function N of math/rand/v2, and the method of that name.
+func randN(_ *Machine, fn *ssa.Function) nativeFunc {
+	isSigned, isMethod := isSignedType(fn.TypeArgs()[0]), fn.Signature.Recv() != nil
+	return func(_ *thread, pregs, nregs rtype.Pointer) {
 		n := *rtype.At[uint64](nregs, 0)
 		if n == 0 || isSigned && int64(n) < 0 {
 			panic("invalid argument to N")
 		}
-		*rtype.At[uint64](nregs, 0) = rand.Uint64N(n)
+		draw := rand.Uint64N
+		if isMethod {
+			draw = rtype.As[rand.Rand](nonNilReceiver(pregs)).Uint64N
+		}
+		*rtype.At[uint64](nregs, 0) = draw(n)
 	}
 }

@@ -353,7 +353,7 @@ func (tt *typeTable) nativeType(t *types.Named) reflect.Type {
 	}
 	// A type that the host supplies in place of the declared one has another import path.
 	if rt != nil && rt.PkgPath() == o.Pkg().Path() && !sameLayout(t, rt) {
-		panic(&compileError{refused: true, msg: fmt.Sprintf("the type %s has an unknown layout in %s; build farm with Go 1.26 or 1.27", t, runtime.Version())})
+		panic(&compileError{refused: true, msg: fmt.Sprintf("the type %s has an unknown layout in %s; build farm with Go 1.27", t, runtime.Version())})
 	}
 	return rt
 }
@@ -418,12 +418,14 @@ func (tt *typeTable) structType(s *types.Struct) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// methodsOf returns the methods of a type, sorted by name.
+// methodsOf returns the methods of a type, sorted by name. A run-time type has no generic methods.
 func (tt *typeTable) methodsOf(t types.Type) []*types.Selection {
 	set := tt.prog.MethodSets.MethodSet(t)
 	var out []*types.Selection
-	for i := range set.Len() {
-		out = append(out, set.At(i))
+	for m := range set.Methods() {
+		if m.Obj().(*types.Func).Signature().TypeParams() == nil {
+			out = append(out, m)
+		}
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Obj().Name() < out[j].Obj().Name() })
 	return out

@@ -7,7 +7,6 @@ import (
 	"go/types"
 	"os"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -17,8 +16,7 @@ import (
 	"farm/namespace/value"
 )
 
-// The tests in this file have the same expectations for every Go version. Release 0.2, built
-// with Go 1.26, has written their files in testdata, which must never change.
+// Release 0.2, built with Go 1.26, has written the files of these tests in testdata, which must never change.
 
 // versionCases use what differs between Go 1.26 and Go 1.27.
 var versionCases = []struct {
@@ -198,31 +196,57 @@ func TestStoredFormsOfGo126(t *testing.T) {
 	}
 }
 
-// A namespace must not get code that a worker with Go 1.26 cannot load.
-func TestLanguageOfGo126(t *testing.T) {
-	const prelude = "import \"slices\"\nfunc id[T any](x T) T { return x }\ntype F func(int) int\n"
-	l := New(LoadOptions{})
-	defer l.Close()
-	for src, want := range map[string]string{
-		"var \U00010D4A = 1":                                                      "U+10D4A|Unicode 15.0",
-		"func f() { _ = []F{id} }":                                                "cannot use generic function id without instantiation",
-		"func f() { _ = struct{ A F }{A: id} }":                                   "cannot use generic function id without instantiation",
-		"func f() { _ = F(id) }":                                                  "cannot use generic function id without instantiation",
-		"func f(c chan F) { c <- id }":                                            "cannot use generic function id without instantiation",
-		"func f() { _ = append([]F{}, id) }":                                      "cannot use generic function id without instantiation",
-		"_ = []func([]int) int{slices.Max}":                                       "cannot use generic function slices.Max without instantiation",
-		"func (F) M[T any]() {}":                                                  "^4:",
-		"type A struct{ N int }\ntype B struct{ A }\n_ = B{N: 1}":                 "unknown field N|promoted field",
-		"slices.Max([]int{1})\nimport \"strings\"\nstrings.CutLast(\"a\", \"b\")": "undefined: strings.CutLast",
-	} {
-		if _, err := run(t, l, prelude+src); err == nil || !regexp.MustCompile(strings.ReplaceAll(want, "+", `\+`)).MatchString(err.Error()) {
-			t.Errorf("%s: got %v, want %s", src, err, want)
+func TestRefusedPartsOfGo127(t *testing.T) {
+	const prelude = "import (\"encoding/json\"; \"hash/maphash\")\n"
+	onEngines(t, func(t *testing.T, engine string) {
+		l := newOn(t, engine, LoadOptions{})
+		for src, want := range map[string]string{
+			"var \U00010D4A = 1":                          "Unicode 15.0",
+			"json.DefaultOptionsV1()":                     "encoding/json.DefaultOptionsV1",
+			"var o json.Options":                          "without the additions of encoding/json/v2",
+			"json.RawMessage{}.IsValid()":                 "encoding/json.RawMessage.IsValid",
+			"new(json.UnmarshalTypeError).Err":            "encoding/json.UnmarshalTypeError.Err",
+			"json.Marshall(1)":                            "undefined: json.Marshall",
+			"maphash.ComparableHasher[int]{}.Equal(1, 1)": "hash/maphash.ComparableHasher",
+		} {
+			if _, err := run(t, l, prelude+src); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %s", src, err, want)
+			}
 		}
-	}
-	r := mustRun(t, l, prelude+"func g(f F) F { return id }\nfunc h() int { var f F = id; f = id; return []F{id[int], f, g(id)}[2](id(7)) }\nh()")
-	if string(r.JSON) != "7" {
-		t.Errorf("got %s", r.JSON)
-	}
+	})
+}
+
+// The compiler of Go 1.27.5 crashes on these elements, so the cases with its answers lack them.
+func TestInferenceForSelectors(t *testing.T) {
+	onEngines(t, func(t *testing.T, engine string) {
+		r := mustRun(t, newOn(t, engine, LoadOptions{}), "import \"slices\"\n[]func([]int) int{slices.Max}[0]([]int{6, 7})")
+		if string(r.JSON) != "7" {
+			t.Errorf("got %s", r.JSON)
+		}
+	})
+	runKeptCases(t, []keptCase{
+		{"function", []string{"func id[A any](a A) A { return a }\ns, f := struct{ F func([]int) int }{F: slices.Max}, Op(id)", "f(s.F([]int{6, 7}))"}, "7"},
+		{"method", []string{"func (t T) Plus[N ~int](k N) N { return N(t.n) + k }\nops := []Op{T{n: 1}.Plus}", "ops[0](6)"}, "7"},
+	})
+}
+
+func TestGenericMethodsAcrossCells(t *testing.T) {
+	newTown(t).play(`
+		lib> type T struct{ n int }; type U struct{ T }; t := T{n: 2}
+		lib> func (t T) Times[N ~int | ~float64](k N) N { return N(t.n) * k }
+		lib> func (t *T) later[A any](a A) func() A { return func() A { t.n++; return a } }
+		lib> f, g := t.Times[float64], t.later("g"); f(1.5) => 3
+		app> import "ns/lib"; []any{lib.t.Times(4), lib.f(2), lib.g(), lib.t.later(1)(), lib.U{n: 5}.Times[float64](0.5)} => [8,4,"g",1,2.5]
+		app> import "ns/lib"; h := lib.t.Times[int] => !another namespace
+		lib> type Of[A any] []A; func() Of[int] { return Of[int]{t.n} }() => [4]
+		lib> func (t T) Times[N ~int | ~float64](k N) N { return k } => !T.Times is changed but f still holds a function of T.Times
+		lib> func (t *T) later[A any](a A) func() A { return nil } => !T.later is changed but g still holds a function of T.later
+		lib> type T struct{ extra string; n int }
+		lib> []any{f(1), g(), t.n} => [2,"g",5]
+		lib> { type L float64; var x any = t.Times[L]; _ = x }; f = nil
+		lib> var x any; { type L int; x = t.later(L(1)) } => !declared inside a function
+		lib> func (T) name[A any]() int { return 1 }; var y func() int; { type L int; y = t.name[L] } => !declared inside a function
+		lib> func (t T) Times[N ~int | ~float64](k N) N { return -k }; t.Times(1) => -1`)
 }
 
 // encoding/json refuses these inputs, with errors whose types depend on the Go version.

@@ -458,7 +458,8 @@ func (m *vmEngine) Func(word unsafe.Pointer) (value.Func, error) {
 		needs[vm.DeclarationKey(f.Declared)] = true
 	}
 	for _, t := range f.Types {
-		if err := m.checkOwnType(t); err != nil {
+		_, err := onlyVMFinds(t)
+		if err := cmp.Or(err, m.checkOwnType(t)); err != nil {
 			return out, fmt.Errorf("a function %w", err)
 		}
 		addNamespaceTypes(needs, t)

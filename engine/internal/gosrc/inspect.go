@@ -22,7 +22,7 @@ func Mentions(n ast.Node) map[string]bool {
 func IsGeneric(d ast.Decl) bool {
 	switch x := d.(type) {
 	case *ast.FuncDecl:
-		if x.Recv == nil {
+		if x.Recv == nil || x.Type.TypeParams != nil {
 			return x.Type.TypeParams != nil
 		}
 		g := false

@@ -66,6 +66,9 @@ func newSourceEmitter(c Cell) *sourceEmitter {
 
 // emit returns the code and the definitions of the cell.
 func (se *sourceEmitter) emit() (u Unit, _ error) {
+	if err := se.refuseGenericMethods(); err != nil {
+		return Unit{}, err
+	}
 	if err := se.specialize(); err != nil {
 		return Unit{}, err
 	}

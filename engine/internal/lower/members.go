@@ -7,6 +7,7 @@ var wrongMembers = map[string]string{
 	"sync.WaitGroup.Go":   "the engine yaegi cannot stop its goroutines: use Add, a go statement and Done",
 	"sync/atomic.Pointer": cannotRun,
 	"sync.OnceFunc":       cannotRun,
+	"math/rand/v2.Rand.N": cannotRun + ": use IntN or Int64N",
 }
 
 // WhyForbidden explains why cells on yaegi cannot use a member ("path.F" or "path.T.M") that the vm

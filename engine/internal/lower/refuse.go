@@ -3,9 +3,39 @@ package lower
 import (
 	"go/ast"
 	"go/types"
+	"slices"
 )
 
 const cannotRun = "the engine yaegi does not support it"
+
+// refuseGenericMethods refuses the declaration of a method with type parameters of its own.
+func (se *sourceEmitter) refuseGenericMethods() error {
+	for _, d := range se.Decls {
+		if f, ok := d.Node.(*ast.FuncDecl); ok && f.Recv != nil && f.Type.TypeParams != nil {
+			return &RefusedError{What: "the generic method " + d.Key, Why: cannotRun + ": declare a generic function", Pos: f.Name.Pos()}
+		}
+	}
+	return nil
+}
+
+// refusePromotedKeys refuses a key of a struct literal that names a field of an embedded struct.
+func (l *lowerer) refusePromotedKeys(n *ast.CompositeLit) {
+	t := l.typeOf(n)
+	if t == nil {
+		return
+	}
+	s, isStruct := withoutPointer(t).Underlying().(*types.Struct)
+	for _, element := range n.Elts {
+		pair, keyed := element.(*ast.KeyValueExpr)
+		if !isStruct || !keyed {
+			return
+		}
+		name := types.ExprString(pair.Key)
+		if !slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return f.Name() == name }) {
+			l.refuse(pair.Pos(), "the promoted field "+name+" as a key", cannotRun+": write a literal for the embedded struct")
+		}
+	}
+}
 
 // refuseTypeSpec refuses type declarations that yaegi cannot handle.
 func (l *lowerer) refuseTypeSpec(n *ast.TypeSpec) {

@@ -35,6 +35,7 @@ func (l *lowerer) simplify(n ast.Node) {
 			}
 			l.separateArguments(n)
 		case *ast.CompositeLit:
+			l.refusePromotedKeys(n)
 			l.simplifyIndexes(n)
 			l.writeKeys(n)
 		case *ast.AssignStmt:

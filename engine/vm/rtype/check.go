@@ -55,7 +55,7 @@ func checkAssumptions(list []assumption) error {
 	for _, a := range list {
 		if !holdsWithoutPanic(a) {
 			return fmt.Errorf("this worker was built with %s, in which %s differ from those that farm's virtual machine knows; "+
-				"build farm with Go 1.26 or 1.27 (GOTOOLCHAIN=go1.27.3), or install a newer farm", runtime.Version(), a.subject)
+				"build farm with Go 1.27 (GOTOOLCHAIN=go1.27.5), or install a newer farm", runtime.Version(), a.subject)
 		}
 	}
 	return nil

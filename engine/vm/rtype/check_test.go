@@ -27,7 +27,7 @@ func TestCallsAreKnown(t *testing.T) {
 
 func TestUnknownVersionUsesReflect(t *testing.T) {
 	for goVersion, want := range map[string]bool{
-		"go1.26.8": true, "go1.27rc1": true, "go1.26.0 X:jsonv2": true, "go1.99.0": false, "devel +1a2b3c": false,
+		"go1.27.5": true, "go1.27rc1": true, "go1.27.0 X:nojsonv2": true, "go1.99.0": false, "devel +1a2b3c": false,
 	} {
 		if got := isCallVersion(goVersion); got != want {
 			t.Errorf("isCallVersion(%q) is %v", goVersion, got)

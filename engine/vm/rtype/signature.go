@@ -19,7 +19,7 @@ import (
 // callVersions has the versions of Go whose compiler and runtime were compared with this file and
 // with entry.go. A sample call shows which registers a version uses, but it cannot show where the
 // runtime may stop a goroutine. So all other versions make their calls with package reflect.
-var callVersions = []string{"go1.26", "go1.27"}
+var callVersions = []string{"go1.27"}
 
 var usesSignatures = isCallVersion(runtime.Version())
 

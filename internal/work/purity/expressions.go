@@ -226,7 +226,7 @@ func (f *frame) composite(x *ast.CompositeLit) (v value) {
 		if pair, ok := element.(*ast.KeyValueExpr); ok {
 			element = pair.Value
 			if isStruct {
-				step = types.ExprString(pair.Key) + "/"
+				step = f.keyPath(fields, pair.Key)
 			} else {
 				v = v.with(f.eval(pair.Key).under(keyStep))
 			}
@@ -240,4 +240,18 @@ func (f *frame) composite(x *ast.CompositeLit) (v value) {
 		v = pointerTo(f.allocate(v))
 	}
 	return v
+}
+
+// keyPath returns the steps to the field that a key of a struct literal names, which can be in an embedded struct.
+func (a *analysis) keyPath(t *types.Struct, key ast.Expr) (path string) {
+	name, _ := key.(*ast.Ident)
+	if field, ok := a.Info.Uses[name].(*types.Var); ok {
+		_, indices, _ := types.LookupFieldOrMethod(t, false, field.Pkg(), field.Name())
+		for i := 0; i < len(indices)-1 && t != nil; i++ {
+			embedded := t.Field(indices[i])
+			path += embedded.Name() + "/"
+			t, _ = embedded.Type().Underlying().(*types.Struct)
+		}
+	}
+	return path + types.ExprString(key) + "/"
 }

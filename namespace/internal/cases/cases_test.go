@@ -63,7 +63,7 @@ func (s suite) compareWithGo(t *testing.T) {
 		fmt.Fprintf(&imports, "import %q\n", "cases/"+pkg)
 		fmt.Fprintf(&calls, "\tfmt.Println(%q)\n\t%s.Run()\n", "## "+w.name, pkg)
 	}
-	write("go.mod", "module cases\n\ngo 1.26\n\nrequire gonum.org/v1/gonum "+version(t, "gonum.org/v1/gonum")+"\n")
+	write("go.mod", "module cases\n\ngo 1.27\n\nrequire gonum.org/v1/gonum "+version(t, "gonum.org/v1/gonum")+"\n")
 	write("go.sum", read(t, "../../../go.sum"))
 	write("main.go", "package main\n\nimport \"fmt\"\n"+imports.String()+"\nfunc main() {\n"+calls.String()+"}\n")
 	cmd := exec.Command("go", "run", ".")

@@ -38,6 +38,11 @@ var knownWrong = map[string]map[int]string{
 // Refused has the cells that yaegi refuses, by case and number of the cell, with a part of the
 // error.
 var Refused = map[string]map[int]string{
+	"generic methods":                   {0: "the generic method S.Pair", 1: "undefined", 2: "undefined", 3: "undefined", 4: "undefined", 5: "undefined"},
+	"promoted fields as keys":           {1: "the promoted field ID as a key", 2: "undefined", 3: "undefined"},
+	"members of Go 1.27":                {1: "strings.CutLast"},
+	"the generic method of a generator": {1: "math/rand/v2.Rand.N", 2: "undefined"},
+
 	"tags and zero structs":                    {1: "would show the unexported field"},
 	"fmt of composite values":                  {1: "hides the methods of nested values"},
 	"stringers in containers":                  {1: "hides the methods of nested values"},

@@ -133,10 +133,10 @@ func (f *flows) assign(target []place, values []ast.Expr, i int) {
 
 func (f *flows) fillStruct(literal *ast.CompositeLit) {
 	s, isStruct := f.underlying(literal).(*types.Struct)
-	for i := 0; isStruct && i < min(len(literal.Elts), s.NumFields()); i++ {
+	for i := 0; isStruct && i < len(literal.Elts); i++ {
 		if pair, hasName := literal.Elts[i].(*ast.KeyValueExpr); hasName {
 			f.connect(f.placesOf(pair.Key), f.placesOf(pair.Value))
-		} else {
+		} else if i < s.NumFields() {
 			f.connect(placeOf(s.Field(i)), f.placesOf(literal.Elts[i]))
 		}
 	}
@@ -172,11 +172,7 @@ func (x *inspection) ownCallee(call *ast.CallExpr) *types.Signature {
 	if call == nil {
 		return nil
 	}
-	name, _ := call.Fun.(*ast.Ident)
-	if selector, isSelector := call.Fun.(*ast.SelectorExpr); isSelector {
-		name = selector.Sel
-	}
-	if fn, isFunc := x.Uses[name].(*types.Func); isFunc && slices.Contains(x.packages, fn.Pkg()) {
+	if fn, isFunc := x.Uses[calledName(call.Fun)].(*types.Func); isFunc && slices.Contains(x.packages, fn.Pkg()) {
 		return fn.Origin().Signature()
 	}
 	return nil

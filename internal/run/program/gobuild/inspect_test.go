@@ -60,6 +60,8 @@ func TestRolesOfConstants(t *testing.T) {
 		"const (Free T = 0; Fee T = 1); var _ = int(Fee) * o.N":                                                        amount,
 		"const (Viewer = iota; Admin); func f() { o.N = Admin }":                                                       label + " in N",
 		"const (Viewer = iota; Admin); var _ = O{N: Admin}":                                                            label + " in N",
+		"const (Viewer = iota; Admin); var _ = struct{ O }{V: 1, N: Admin}":                                            label + " in N",
+		"const (Viewer = iota; Admin); func (o *O) set[X any](r int) { o.N = r }; func f() { o.set[T](Admin) }":        label + " in N",
 		"const (Viewer = iota; Admin); var _ = append(o.L, Admin)":                                                     label + " in L",
 		"const (Read = 1 << iota; Write); var _ = o.N&(Read|Write)":                                                    label + " in N",
 		"const (Viewer = iota; Admin); func f() { switch o.N { case Admin: } }":                                        label + " in N",

@@ -1,7 +1,6 @@
 package gobuild
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"go/ast"
@@ -44,12 +43,8 @@ func (s *Source) Methods() []string {
 	return methods
 }
 
-// isGenericMethod reports whether a method has type parameters of its own. It reads the text, because the parser of
-// Go 1.26 drops them.
-func (d *decl) isGenericMethod() bool {
-	afterName := d.file.Text[d.function().Name.End()-d.file.Syntax.FileStart:]
-	return bytes.HasPrefix(bytes.TrimSpace(afterName), []byte("["))
-}
+// isGenericMethod reports whether a method has type parameters of its own.
+func (d *decl) isGenericMethod() bool { return d.function().Type.TypeParams != nil }
 
 // appendMethods appends the statements that register the methods. farm is the local name of the runtime.
 func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []byte {

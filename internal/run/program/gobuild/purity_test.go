@@ -70,3 +70,30 @@ func Draw(n int64) time.Duration { ` + c.inCall + `; return time.Duration(rand.I
 		}
 	}
 }
+
+func TestCheckVariablesInGo127(t *testing.T) {
+	dir := t.TempDir()
+	tree{"go.mod": "module lab\n\ngo 1.27\n", "lab.go": `package main
+import "math/rand/v2"
+type Base struct{ seen, own map[int]int }
+type Mid struct{ Base }
+type Top[T any] struct{ Mid }
+func (b Base) Note[N ~int](n N) { b.seen[int(n)]++ }
+func put[K comparable](m map[K]int, k K) { m[k]++ }
+var seen, rng = map[int]int{}, rand.New(rand.NewPCG(1, 2))
+func Key(n int) int { t := Top[int]{seen: seen}; t.seen[n]++; return len(seen) }
+func OtherKey(n int) int { t := Top[int]{seen: seen, own: map[int]int{}}; t.own[n]++; return len(seen) }
+func Method(n int) int { Base{seen: seen}.Note(n); return len(seen) }
+func Value(n int) int { note := Mid{Base{seen: seen}}.Note[int]; note(n); return len(seen) }
+func Inferred(n int) int { []func(map[int]int, int){put}[0](seen, n); return len(seen) }
+func Draw(n int) int { return rng.N(n) }
+`}.write(t, dir)
+	p := load(t, dir)
+	const changed = "variable seen"
+	for call, want := range map[string]string{"Key": changed, "OtherKey": "", "Method": changed, "Value": changed, "Inferred": changed, "Draw": "variable rng"} {
+		refusal, err := p.CheckVariables(t.Context(), call)
+		if err != nil || (refusal == nil) != (want == "") || !strings.Contains(refusal.GetMessage(), want) {
+			t.Errorf("%s: got %v, %v, want %q", call, refusal, err, want)
+		}
+	}
+}

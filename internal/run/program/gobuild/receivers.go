@@ -63,15 +63,23 @@ func reachesRemoval(methods []*decl, functions map[string][]*decl) bool {
 
 // nameCalledBy returns the name of the function or method that a node calls, or "".
 func nameCalledBy(n ast.Node) string {
-	call, isCall := n.(*ast.CallExpr)
-	if !isCall {
-		return ""
-	}
-	switch f := call.Fun.(type) {
-	case *ast.Ident:
-		return f.Name
-	case *ast.SelectorExpr:
-		return f.Sel.Name
+	if call, isCall := n.(*ast.CallExpr); isCall && calledName(call.Fun) != nil {
+		return calledName(call.Fun).Name
 	}
 	return ""
+}
+
+// calledName returns the name in a function or method, which can have type arguments, or nil.
+func calledName(function ast.Expr) *ast.Ident {
+	switch f := function.(type) {
+	case *ast.Ident:
+		return f
+	case *ast.SelectorExpr:
+		return f.Sel
+	case *ast.IndexExpr:
+		return calledName(f.X)
+	case *ast.IndexListExpr:
+		return calledName(f.X)
+	}
+	return nil
 }

@@ -13,13 +13,14 @@ import (
 func TestRemovers(t *testing.T) {
 	tier.Nightly(t)
 	dir := t.TempDir()
-	tree{"go.mod": "module shop\n\ngo 1.26.0\n", "life/life.go": "package life\nimport \"farm\"\nfunc End() { farm.RemoveNamespace() }\n", "shop.go": `package shop
+	tree{"go.mod": "module shop\n\ngo 1.27\n", "life/life.go": "package life\nimport \"farm\"\nfunc End() { farm.RemoveNamespace() }\n", "shop.go": `package shop
 import ("farm"; "shop/life")
 type (Cart struct{}; List struct{}; Order struct{})
 func (*Cart) Close() { defer farm.RemoveNamespace() }
 func (l *List) Clear() { l.Close() }
 func (*List) Close() { _ = (*Order).Cancel }
-func (*Order) Cancel() { life.End() }
+func (o *Order) Cancel() { o.end[int]() }
+func (*Order) end[T any]() { life.End() }
 `}.write(t, dir)
 	if got := load(t, dir).Removers(t.Context()); !slices.Equal(got, []string{"Cart", "Order"}) {
 		t.Errorf("the removers are %q", got)

@@ -75,7 +75,7 @@ func findToolchain(ctx context.Context, dir string) (*toolchain, error) {
 
 var languageVersion = regexp.MustCompile(`go1\.\d+`)
 
-// language returns the version of the language, such as "go1.26".
+// language returns the version of the language, such as "go1.27".
 func (t *toolchain) language() string { return languageVersion.FindString(t.GOVERSION) }
 
 // hasModule reports whether a go.mod is in the folder or above it.

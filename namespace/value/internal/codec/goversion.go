@@ -71,7 +71,7 @@ func CheckGoVersion() error {
 		id, want, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if rt := StdTypes[id]; rt != nil && layoutText(rt) != want {
 			return fmt.Errorf("this worker was built with %s, in which the type %s differs from the one that namespaces store; "+
-				"build farm with Go 1.26 or 1.27 (GOTOOLCHAIN=go1.27.3), or install a newer farm", runtime.Version(), id)
+				"build farm with Go 1.27 (GOTOOLCHAIN=go1.27.5), or install a newer farm", runtime.Version(), id)
 		}
 	}
 	return nil

@@ -18,7 +18,7 @@ import (
 // control word and eight slots. A small map has one group and no table.
 
 // mapVersions has the versions of Go whose package internal/runtime/maps was compared with this file.
-var mapVersions = []string{"go1.26", "go1.27"}
+var mapVersions = []string{"go1.27"}
 
 // mapHeader is the beginning of the runtime's type Map.
 type mapHeader struct {

@@ -119,7 +119,7 @@ func (k *kernel) answerControl(_ context.Context, req *protocol.Request) (object
 		return object{
 			"status": "ok", "protocol_version": protocol.Version, "implementation": "farm", "implementation_version": "1",
 			"banner":        "Go on a farm. %help lists the commands of this kernel.",
-			"language_info": object{"name": "go", "version": "1.26", "mimetype": "text/x-go", "file_extension": ".go"},
+			"language_info": object{"name": "go", "version": "1.27", "mimetype": "text/x-go", "file_extension": ".go"},
 			"help_links":    []string{}, "supported_features": []string{},
 		}, nil
 	case "interrupt_request":
