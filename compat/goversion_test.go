@@ -82,7 +82,7 @@ func TestMixedGoVersions(t *testing.T) {
 			})
 		}
 		for _, client := range []string{m.old, current} {
-			if out, err := m.command(client, "get", "from-new-"+engine, "lines"); err != nil {
+			if out, err := m.command(client, "get", "from-new-"+engine, "m"); err != nil {
 				t.Errorf("farm get: %v: %s", err, out)
 			}
 		}
