@@ -49,6 +49,7 @@ func plainGo(t *testing.T, dir string, args ...string) string {
 var requirements = map[string]func(t *testing.T, dir, path string){
 	"workspace": func(t *testing.T, dir, path string) {
 		plainGo(t, dir, "work", "init", ".", library(path).write(t, t.TempDir()))
+		plainGo(t, dir, "work", "edit", "-go=1.26") // as in goMod, because this line selects the program's GODEBUG
 	},
 	"vendor": func(t *testing.T, dir, path string) {
 		library(path).write(t, filepath.Join(dir, "checkout"))

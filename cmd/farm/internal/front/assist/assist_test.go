@@ -56,6 +56,7 @@ func sample() (*Assistant, *memoryStore) {
 var completions = [][2]string{
 	{"p.", "Scale X Y tag"},
 	{"origin().", "X Y tag"},
+	{"func (q Point) To[T any](f func(float64) T) T { return f(q.t", "tag"},
 	{"Point.", ""},
 	{"(*Point).", "Scale"},
 	{`shapes["a"][0].`, "Made Point Scale X Y tag"},
