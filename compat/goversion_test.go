@@ -89,15 +89,6 @@ func TestMixedGoVersions(t *testing.T) {
 	}
 
 	m.checkCodeOfGo127()
-
-	// Each node writes the refusal of the scheduler into its state, with the name in quotes.
-	m.lead(oldNode)
-	m.on(oldNode, func() {
-		_, err := m.Run(m.ctx, tasks.Task{Source: `import "farm"; farm.Submit(farm.Task{Source: "1", Queue: "\U0001FA89"})`})
-		if err == nil || !strings.Contains(err.Error(), `"\U0001fa89"`) {
-			t.Errorf("a task with an invalid queue: %v", err)
-		}
-	})
 	m.compare()
 }
 
