@@ -14,7 +14,7 @@ import (
 const tagMark = ` farm:"declared" `
 
 // RuntimeTag returns the tag that a field of a cell's struct has in its run-time type. Go 1.27
-// gives a meaning to names and options in json tags that Go 1.26 ignores. For such a tag,
+// gives a meaning to names and options in json tags that farm's JSON ignores. For such a tag,
 // RuntimeTag puts a json key without them in front, which hides the declared one.
 func RuntimeTag(declared string) string {
 	tag := reflect.StructTag(declared).Get("json")
@@ -23,7 +23,7 @@ func RuntimeTag(declared string) string {
 		parts[0] = ""
 	}
 	for i, option := range parts[1:] {
-		if !slices.Contains([]string{"omitempty", "omitzero", "string"}, option) {
+		if !slices.Contains([]string{"omitempty", "omitzero", "string", "embed"}, option) {
 			parts[1+i] = ""
 		}
 	}
