@@ -15,7 +15,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 	}
 	defer s.spendBytes(t.Kind.chore(), s.namespaces.changedBytes)
 	t.Attempt, t.Started = 1, s.Clock
-	r := Result{Code: OK}
+	var r Result
 	switch t.Kind {
 	case Drop:
 		r = s.drop(n, t)

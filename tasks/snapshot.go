@@ -238,11 +238,11 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 // wholeReadError marks the error of a read that has no results in any namespace.
 type wholeReadError struct{ error }
 
-func (e *wholeReadError) Unwrap() error { return e.error }
+func (e wholeReadError) Unwrap() error { return e.error }
 
 // failRead returns the error of a read that has failed in all namespaces.
 func (v *View) failRead(key string, err error) error {
 	return v.each(func(_ int, n *Namespace) error {
-		return fmt.Errorf("get %s in %s: %w", key, n.name, &wholeReadError{err})
+		return fmt.Errorf("get %s in %s: %w", key, n.name, wholeReadError{err})
 	})
 }

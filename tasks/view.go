@@ -174,7 +174,7 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 		out[i], err = n.Variable(ctx, key)
 		return err
 	})
-	if errors.As(err, new(*wholeReadError)) { // earlier tries can have left values of other moments
+	if errors.As(err, new(wholeReadError)) { // earlier tries can have left values of other moments
 		clear(out)
 	}
 	return out, err
