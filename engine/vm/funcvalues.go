@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/tools/go/ssa"
 
+	"farm/engine/internal/gosrc"
 	"farm/engine/vm/rtype"
 )
 
@@ -156,21 +157,34 @@ func typeArgList(args []types.Type) string {
 
 // cutTypeArgList splits a name before the result of typeArgList at its end.
 func cutTypeArgList(name string) (before, list string) {
-	depth := 0
+	depth, plain := 0, withoutTags(name)
 	for i := len(name) - 1; i >= 0; i-- {
-		switch name[i] {
+		switch plain[i] {
 		case ']':
 			depth++
 		case '[':
 			depth--
 		}
-		if depth == 0 && name[i] == '[' {
+		if depth == 0 && plain[i] == '[' {
 			return name[:i], name[i:]
 		} else if depth == 0 {
 			break
 		}
 	}
 	return name, ""
+}
+
+// withoutTags returns a name with spaces in place of the tags of its structs, which can hold any character.
+func withoutTags(name string) string {
+	for {
+		i := strings.IndexByte(name, '"')
+		if i < 0 {
+			return name
+		}
+		tag, _ := strconv.QuotedPrefix(name[i:])
+		size := max(len(tag), 1) // only a corrupt name has a single quotation mark
+		name = name[:i] + strings.Repeat(" ", size) + name[i+size:]
+	}
 }
 
 func receiverType(f *types.Func) types.Type {
@@ -201,10 +215,8 @@ func shortName(f *types.Func) string {
 // DeclarationKey returns the key under which a namespace stores the declaration of f: "f" or "T.M".
 func DeclarationKey(f *types.Func) string { return shortName(f) }
 
-// fullTypeString formats a type with complete import paths.
-func fullTypeString(t types.Type) string {
-	return types.TypeString(t, func(p *types.Package) string { return p.Path() })
-}
+// fullTypeString formats a type with complete import paths. It resolves aliases, which a variable does not depend on.
+func fullTypeString(t types.Type) string { return gosrc.TypeString(t, (*types.Package).Path) }
 
 // MakeFunc creates a function value of type rt from the name and the captured variables in a
 // FuncDescription. scope contains the objects that the name may mention.
@@ -263,7 +275,10 @@ func (p *Incremental) CapturedParams(name string, scope []types.Object) ([]strin
 
 // findCode returns the function with a name from FuncDescription.
 func (p *Incremental) findCode(name string, scope []types.Object) (*ssa.Function, error) {
-	name, path, _ := strings.Cut(name, "#")
+	path := ""
+	if i := strings.IndexByte(withoutTags(name), '#'); i >= 0 {
+		name, path = name[:i], name[i+1:]
+	}
 	fn, err := p.findDeclaredCode(name, scope)
 	if err != nil || path == "" {
 		return fn, err

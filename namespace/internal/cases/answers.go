@@ -11,7 +11,8 @@ var vmAnswers = map[string]map[int]string{
 	"json of user types":                       {1: "{\"a\":1,\"X\":3}"},
 	"package variables in order of dependence": {0: "ERR:undefined: b", 1: "ERR:undefined"}, // cells run from top to bottom
 	"reflect.DeepEqual":                        {6: "true", 7: "false"},
-	"errors through methods of the cell":       {11: "true"},
+	"errors through methods of the cell":       {7: "7", 11: "true"},
+	"type in func":                             {2: ""},
 }
 
 // Wants returns the expected answer of cell i on an engine.

@@ -49,7 +49,7 @@ var All = []Case{
 	{"context", []string{"import (\"context\"; \"time\")", "ctx, cancel := context.WithTimeout(context.Background(), 5*time.Millisecond)", "<-ctx.Done()\ncancel()", "ctx.Err()"}, []string{"", "", "", "context deadline exceeded"}},
 	{"named result, closure capture", []string{"func f() (n int, err error) { defer func() { n *= 2 }(); n = 5; return n + 1, nil }", "n, _ := f()", "n"}, []string{"", "", "12"}},
 	{"compile error pos", []string{"a := 1\nb := 2\nc := nope(a, b)", "func f() int {\n\treturn \"s\"\n}", "x := "}, []string{"ERR:3:6: undefined: nope", "ERR:2:9: cannot use \"s\"", "ERR:"}},
-	{"type in func", []string{"func f() int { type L struct { a int }; l := L{3}; return l.a }", "f()", "x := func() any { type Q int; return Q(3) }()"}, []string{"", "3", ""}},
+	{"type in func", []string{"func f() int { type L struct { a int }; l := L{3}; return l.a }", "f()", "x := func() any { type Q int; return Q(3) }()"}, []string{"", "3", "ERR:without its name"}},
 	{"iface map", []string{"m := map[any]int{1: 1, \"a\": 2, 2.5: 3}", "m[\"a\"] + m[2.5]", "type K struct { a int }\nm[K{1}] = 10\nm[K{1}]"}, []string{"", "5", "10"}},
 	{"atomic", []string{"import (\"sync\"; \"sync/atomic\")", "var n atomic.Int64\nvar wg sync.WaitGroup", "for i := 0; i < 10; i++ { wg.Add(1); go func() { defer wg.Done(); n.Add(2) }() }\nwg.Wait()", "n.Load()"}, []string{"", "", "", "20"}},
 	{"unnamed conversion", []string{"type M map[string]int\nfunc (m M) Total() (t int) { for _, v := range m { t += v }; return }", "m := M{\"a\": 1, \"b\": 2}", "m.Total()", "M(map[string]int{\"q\": 9}).Total()"}, []string{"", "", "3", "9"}},

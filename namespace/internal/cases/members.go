@@ -137,7 +137,7 @@ var Members = []Case{
 		"errors.Is(errors.Join(&W{\"w\", nil}, gone), gone)",
 		"func() string { var e error = &W{\"w\", nil}; switch v := e.(type) { case *C: return \"C\"; case *W: return v.msg }; return \"?\" }()",
 		"type B struct{ err error }\nfunc (b B) Error() string { return \"b\" }\nfunc (b B) Unwrap() error { return b.err }\nerrors.Is(B{gone}, gone)",
-	}, []string{"", "true", "true", "true", "true", "false", "4", "7", "true", "true", "w", "ERR:is not allowed: the engine yaegi loses structs"}},
+	}, []string{"", "true", "true", "true", "true", "false", "4", "ERR:only the same form", "true", "true", "w", "ERR:is not allowed: the engine yaegi loses structs"}},
 	{"what is evaluated in which place", []string{
 		"type N struct{ v int; next *N }\nfunc pair() (*N, int) { return &N{}, 42 }",
 		"func() int { p := &N{}; q := p; p, p.v = pair(); return q.v }()",

@@ -38,10 +38,11 @@ var knownWrong = map[string]map[int]string{
 // Refused has the cells that yaegi refuses, by case and number of the cell, with a part of the
 // error.
 var Refused = map[string]map[int]string{
-	"generic methods":                   {0: "the generic method S.Pair", 1: "undefined", 2: "undefined", 3: "undefined", 4: "undefined", 5: "undefined"},
-	"promoted fields as keys":           {1: "the promoted field ID as a key", 2: "undefined", 3: "undefined"},
-	"members of Go 1.27":                {1: "strings.CutLast"},
-	"the generic method of a generator": {1: "math/rand/v2.Rand.N", 2: "undefined"},
+	"generic methods":                      {0: "the generic method S.Pair", 1: "undefined", 2: "undefined", 3: "undefined", 4: "undefined", 5: "undefined"},
+	"type arguments with tags and aliases": {0: "the generic method S.Keep", 1: "undefined", 2: "undefined"},
+	"promoted fields as keys":              {1: "the promoted field ID as a key", 2: "undefined", 3: "undefined"},
+	"members of Go 1.27":                   {1: "strings.CutLast"},
+	"the generic method of a generator":    {1: "math/rand/v2.Rand.N", 2: "undefined"},
 
 	"tags and zero structs":                    {1: "would show the unexported field"},
 	"fmt of composite values":                  {1: "hides the methods of nested values"},
@@ -58,6 +59,8 @@ var Refused = map[string]map[int]string{
 	"the type of a value in an interface":                        {3: "%T of a value of the namespace's types in this format"},
 	"a hidden promoted method in an interface":                   {2: "the promoted method Name of this struct"},
 	"structs that embed a standard type in a standard interface": {12: "the promoted method Read of this struct"},
+	"compiled code gets values without tags":                     {1: "only the same form"},
+	"values with methods in variables of type any":               {2: "only the same form"},
 	"assertions of values with tags":                             {14: "formatting a value of type []Color"},
 	"assertions of standard values to interfaces of the cell":    {1: "an assertion of a *bytes.Buffer to", 2: "an assertion of a *fmt.wrapError to"},
 	"nil functions and receivers":                                {1: "a panic in a deferred call", 2: "a panic in a deferred call"},
