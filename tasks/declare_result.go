@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 	"farm/namespace/value"
 )
 
@@ -125,7 +126,7 @@ func setsNamedField(v reflect.Value) bool {
 // checkIntegers returns an error if an interface in a decoded result has rounded an integer of its JSON.
 func checkIntegers[Out any](j json.RawMessage, decoded *Out) error {
 	var exact Out
-	if err := numberDecoder(j).Decode(&exact); err != nil || reflect.DeepEqual(&exact, decoded) {
+	if err := numberDecoder(plainjson.WithAliases(j, reflect.TypeFor[Out]())).Decode(&exact); err != nil || reflect.DeepEqual(&exact, decoded) {
 		return err
 	}
 	exactJSON, _ := json.Marshal(&exact) // an error leaves nothing to compare

@@ -67,6 +67,12 @@ func TestDeclaredResultArrivesOrSaysWhatIsLost(t *testing.T) {
 	checkReturned(t, &bill{Customer: "ann", Due: time.Unix(1e9, 0), Large: *big.NewInt(7)}, "", "")
 	checkReturned(t, event{Time: time.Unix(1e9, 0)}, "", "")
 	checkReturned(t, map[string]any{"id": 7, "price": json.Number("1.50"), "problem": errors.New("late")}, "", "")
+
+	type sale struct {
+		Amount int `json:"Amount (€)"`
+		Note   any
+	}
+	checkReturned(t, sale{4, struct{}{}}, "", "")
 }
 
 func TestDeclaredResultReportsItsLossAfterAFullLog(t *testing.T) {

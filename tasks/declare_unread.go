@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,6 +8,7 @@ import (
 	"slices"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 )
 
 // A caller ignores the fields of a result that its type lacks, so that a newer worker can add some. But if it ignores all
@@ -35,29 +35,24 @@ func checkRead(task *Info, decoded reflect.Value) error {
 func mayBeUnread(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Pointer:
-		return v.IsNil() || readsItself(v.Type().Elem()) || mayBeUnread(v.Elem())
+		return v.IsNil() || plainjson.ReadsItself(v.Type().Elem()) || mayBeUnread(v.Elem())
 	case reflect.Struct:
 		for f, field := range v.Fields() {
 			isSet := f.IsExported() || f.Anonymous
-			if isSet && !readsItself(f.Type) && !mayBeUnread(field) {
+			if isSet && !plainjson.ReadsItself(f.Type) && !mayBeUnread(field) {
 				return false
 			}
 		}
 		return true
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for _, element := range v.Seq2() {
-			if !readsItself(element.Type()) && !mayBeUnread(element) {
+			if !plainjson.ReadsItself(element.Type()) && !mayBeUnread(element) {
 				return false
 			}
 		}
 		return true
 	}
 	return v.IsZero()
-}
-
-func readsItself(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
 // reading compares decoded JSON with a type.
@@ -70,7 +65,7 @@ type reading struct {
 func (r *reading) readsAny(t reflect.Type, tree any) bool {
 	object, _ := tree.(map[string]any)
 	elements, _ := tree.([]any)
-	if len(object)+len(elements) == 0 || t.Kind() == reflect.Interface || readsItself(t) {
+	if len(object)+len(elements) == 0 || t.Kind() == reflect.Interface || plainjson.ReadsItself(t) {
 		return true
 	}
 	switch t.Kind() {

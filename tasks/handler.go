@@ -83,7 +83,7 @@ func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, err
 			return nil, err
 		}
 		b, err := plainjson.Marshal(out)
-		if err == nil && plainjson.MayLack(b) {
+		if err == nil && plainjson.MayDiffer(out, b) {
 			b, err = value.MarshalResult(out, value.DefaultMaxJSON)
 		}
 		if err == nil && h.logLoss != nil {

@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"bytes"
-	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -223,5 +222,5 @@ func encodesItself(t reflect.Type, addressable bool) bool {
 	if addressable && t.Kind() != reflect.Pointer {
 		t = reflect.PointerTo(t)
 	}
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	return plainjson.WritesItself(t)
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"farm/engine/cell"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
 	ns "farm/namespace"
@@ -147,7 +148,7 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 	}
 	into, decoded := reflect.New(to.Type()), false
 	err := t.inst.eng.CallCompiled(ctx, func() error {
-		d := json.NewDecoder(bytes.NewReader(j))
+		d := json.NewDecoder(bytes.NewReader(plainjson.WithAliases(j, to.Type())))
 		if t.run.Strict {
 			d.DisallowUnknownFields()
 		}

@@ -250,6 +250,25 @@ func TestGenericMethodsAcrossCells(t *testing.T) {
 }
 
 // encoding/json refuses these inputs, with errors whose types depend on the Go version.
+// Clients send the tag as the key of such a field.
+func TestCellsReadTheKeyOfATagWithASymbol(t *testing.T) {
+	const sale = "type Sale struct { Amount int `json:\"Amount (€)\"` }\n"
+	for _, j := range []string{`{"Amount":4}`, `{"Amount (€)":4}`} {
+		onEngines(t, func(t *testing.T, engine string) {
+			task := ns.TaskInfo{Results: map[string]ns.TaskResult{"a": {JSON: []byte(j)}}}
+			r, err := newOn(t, engine, LoadOptions{}).Run(t.Context(), ns.Run{Task: task, Source: "import \"farm\"\n" + sale + "var s Sale\nfarm.Result(\"a\", &s)\ns.Amount"})
+			if err != nil || string(r.JSON) != "4" {
+				t.Errorf("the result %s gives %s, %v", j, r.JSON, err)
+			}
+		})
+		const withMethod = sale + "type C int\nfunc (c *C) UnmarshalText([]byte) error { return nil }\nfunc F(s Sale) int { return s.Amount }"
+		r, err := newOn(t, ns.EngineVM, LoadOptions{}).Run(t.Context(), ns.Run{Source: withMethod, Call: "F", Inputs: []json.RawMessage{[]byte(j)}})
+		if err != nil || string(r.Results[0].JSON) != "4" {
+			t.Errorf("the input %s gives %+v, %v", j, r.Results, err)
+		}
+	}
+}
+
 func TestArgumentsWithMethods(t *testing.T) {
 	l := New(LoadOptions{})
 	defer l.Close()

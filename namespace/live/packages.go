@@ -2,7 +2,6 @@ package live
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -173,7 +172,7 @@ func (s *hostPackages) result(id string, v any) error {
 	case r.Missing != "":
 		return fmt.Errorf("task %s has no result: %s", id, r.Missing)
 	}
-	decode := json.Unmarshal
+	decode := plainjson.Unmarshal
 	if r.Type == argv.OutputType {
 		decode = argv.UnmarshalOutput
 	}

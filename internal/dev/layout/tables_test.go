@@ -46,7 +46,7 @@ var groups = []place{
 	{pkg: "internal/program/numbers", tests: []string{"namespace/value"}},
 	{pkg: "internal/base/text", uses: []string{"api", "internal/wire/bulk"}},
 	{pkg: "internal/base/text/directjson", uses: []string{"internal/base/text/plainjson", "internal/base/userpackage"}, tests: []string{"namespace/value"}},
-	{pkg: "internal/base/text/...", uses: []string{"internal/base/text/unicode15", "internal/base/text/jsonfields"}},
+	{pkg: "internal/base/text/...", uses: []string{"internal/base/text/celljson", "internal/base/text/unicode15", "internal/base/text/jsonfields"}},
 	{pkg: "internal/credential/...", uses: []string{"internal/base/net/...", "internal/base/sys/..."}},
 	{pkg: "internal/resources/...", uses: []string{"internal/resources", "internal/work/names", "internal/base/sys/mountinfo"}},
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/failpoint", "internal/base/sys/headroom", "internal/taskopts/batches", "internal/base/text", "internal/wire/bulk", "internal/command/argv"}},

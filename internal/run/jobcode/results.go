@@ -89,7 +89,7 @@ func isHiddenByDeclaration(f jsonfields.Field[types.Type]) bool {
 
 // encodesItself reports whether a type has a method that gives its JSON.
 func encodesItself(t types.Type) bool {
-	for _, name := range []string{"MarshalJSON", "MarshalText"} {
+	for _, name := range []string{"MarshalJSON", "MarshalJSONTo", "MarshalText"} {
 		if method, _, _ := types.LookupFieldOrMethod(t, true, nil, name); method != nil {
 			return true
 		}

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"encoding/json/jsontext"
 	"go/types"
 	"reflect"
 	"strings"
@@ -39,6 +40,7 @@ var unmarshalers = []struct {
 	implemented reflect.Type
 }{
 	{"UnmarshalJSON", reflect.TypeFor[interface{ UnmarshalJSON([]byte) error }]()},
+	{"UnmarshalJSONFrom", reflect.TypeFor[interface{ UnmarshalJSONFrom(*jsontext.Decoder) error }]()},
 	{"UnmarshalText", reflect.TypeFor[interface{ UnmarshalText([]byte) error }]()},
 }
 

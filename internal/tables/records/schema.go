@@ -162,7 +162,7 @@ func schemaByMethod(t types.Type) *Schema {
 		return &Schema{Kind: Integer, Bits: 64, Duration: true}
 	case isTimeMethod(methodOf(t, "MarshalJSON", true)): // also of a struct that embeds a time
 		return &Schema{Kind: Time}
-	case name == "encoding/json.Number", methodOf(t, "MarshalJSON", true) != nil:
+	case name == "encoding/json.Number", hasJSONWriter(t):
 		return &Schema{Kind: Other}
 	case isErrorType(t), methodOf(t, "MarshalText", false) != nil:
 		return &Schema{Kind: String}
@@ -177,6 +177,12 @@ func methodOf(t types.Type, name string, addressable bool) *types.Func {
 	found, _, _ := types.LookupFieldOrMethod(t, addressable, nil, name)
 	method, _ := found.(*types.Func)
 	return method
+}
+
+// hasJSONWriter is plainjson.WritesJSON for a type or its pointer.
+func hasJSONWriter(t types.Type) bool {
+	streams := methodOf(t, "MarshalJSONTo", true)
+	return methodOf(t, "MarshalJSON", true) != nil || (streams != nil && streams.Pkg().Path() != "encoding/json")
 }
 
 func isTimeMethod(method *types.Func) bool {
@@ -254,7 +260,7 @@ func writtenFields(s *types.Struct, unexported bool) (all []*writtenField) {
 		if f.Fate == jsonfields.Shown || isAdded {
 			all = append(all, &writtenField{
 				name: f.Key, typ: f.Type, pointers: pointersTo(s, f.Path), omitEmpty: f.OmitEmpty, omitZero: f.OmitZero,
-				quoted: f.Quoted && methodOf(f.Type, "MarshalJSON", true) == nil,
+				quoted: f.Quoted && !hasJSONWriter(f.Type),
 			})
 		}
 	}

@@ -141,7 +141,7 @@ func describe(t types.Type, depth int) *Type {
 		elem.Name, elem.Pointer = name, true
 		return &elem
 	}
-	out.writes = hasMethod(t, "MarshalJSON") || hasMethod(t, "MarshalText")
+	out.writes = (hasJSONWriter(t) && !types.IsInterface(t)) || hasMethod(t, "MarshalText")
 	switch path := types.TypeString(types.Unalias(t), nil); {
 	case path == "time.Time":
 		out.Kind = Time
@@ -155,7 +155,7 @@ func describe(t types.Type, depth int) *Type {
 	case path == "encoding/json.RawMessage", path == "encoding/json/jsontext.Value":
 		out.Kind, out.method = String, rawMethod
 		return out
-	case hasMethod(t, "UnmarshalJSON"):
+	case hasMethod(t, "UnmarshalJSON"), hasMethod(t, "UnmarshalJSONFrom"):
 		out.Kind, out.method = String, ownMethod
 		return out
 	case hasMethod(t, "UnmarshalText"):

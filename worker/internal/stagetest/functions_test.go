@@ -217,7 +217,7 @@ func TestHandlersInMemory(t *testing.T) {
 	u.want(u.run(fromAll(handler("list"), many)), "[0,2,4,…,76,78]")
 }
 
-// Cells write the key Amount for this field, while programs and handlers write its tag.
+// Results have the key Amount for this field, while encoding/json writes and expects its tag.
 func TestTagWithASymbolLosesNoValue(t *testing.T) {
 	type sale struct {
 		Amount float64 `json:"Amount (€)"`
@@ -235,7 +235,7 @@ func TestTagWithASymbolLosesNoValue(t *testing.T) {
 			for r, err := range u.JobResultsWith(ctx, u.run(from(second, earlier)).id, tasks.ResultOptions{}) {
 				u.must(err)
 				var got sale
-				if err := r.Decode(&got); err != nil || got.Amount != 12 {
+				if err := r.Decode(&got); err != nil || got.Amount != 12 || string(r.Value) != `{"Amount":12}` {
 					t.Errorf("kind %d after kind %d gives %s, which is %v, %v", k, i, r.Value, got, err)
 				}
 				results++

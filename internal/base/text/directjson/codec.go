@@ -5,13 +5,12 @@
 package directjson
 
 import (
-	"encoding"
-	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/base/userpackage"
 )
 
@@ -129,8 +128,6 @@ func hasOwnJSON(t reflect.Type) bool {
 	if pkg, _ := userpackage.InCell(t.PkgPath(), ""); pkg != "main" {
 		return true
 	}
-	return slices.ContainsFunc([]reflect.Type{
-		reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler](),
-		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](), reflect.TypeFor[error](),
-	}, reflect.PointerTo(t).Implements)
+	p := reflect.PointerTo(t)
+	return plainjson.WritesItself(p) || plainjson.ReadsItself(t) || p.Implements(reflect.TypeFor[error]())
 }

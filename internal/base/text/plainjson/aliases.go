@@ -13,10 +13,10 @@ import (
 // Unmarshal is json.Unmarshal for JSON that farm may have written.
 func Unmarshal(j []byte, v any) error { return json.Unmarshal(WithAliases(j, reflect.TypeOf(v)), v) }
 
-// WithAliases returns JSON in which the fields of a type have the keys that encoding/json expects. These differ from
-// farm's keys only for a field with a [jsonfields.Field.Alias]. It returns invalid JSON unchanged.
+// WithAliases returns JSON in which each field with a [jsonfields.Field.Alias] has the one of its two keys that
+// encoding/json expects for the type. It returns invalid JSON unchanged.
 func WithAliases(j []byte, t reflect.Type) []byte {
-	if t == nil || !hasAlias(t) {
+	if !HasAlias(t) {
 		return j
 	}
 	r := renamer{in: j, parser: jsontext.NewDecoder(bytes.NewReader(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
@@ -26,11 +26,14 @@ func WithAliases(j []byte, t reflect.Type) []byte {
 	return append(r.out, j[r.copied:]...)
 }
 
-// knownAliases has the results of hasAlias by their types.
+// knownAliases has the results of HasAlias by their types.
 var knownAliases sync.Map
 
-// hasAlias reports whether encoding/json can reach a field with an alias from a type.
-func hasAlias(t reflect.Type) bool {
+// HasAlias reports whether encoding/json can reach a field with an alias from a type.
+func HasAlias(t reflect.Type) bool {
+	if t == nil || !hasParts(t) {
+		return false
+	}
 	found, known := knownAliases.Load(t)
 	if !known {
 		found = findAlias(t, map[reflect.Type]bool{})
@@ -40,7 +43,7 @@ func hasAlias(t reflect.Type) bool {
 }
 
 func findAlias(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] || !hasParts(t) || t.Kind() == reflect.Interface || readsItself(reflect.Zero(t)) {
+	if seen[t] || !hasParts(t) || t.Kind() == reflect.Interface || ReadsItself(t) {
 		return false
 	}
 	seen[t] = true
@@ -65,7 +68,7 @@ type renamer struct {
 func (r *renamer) value(t reflect.Type) error {
 	kind := r.parser.PeekKind()
 	switch {
-	case t == nil || !hasAlias(t) || (kind != '{' && kind != '['):
+	case !HasAlias(t) || (kind != '{' && kind != '['):
 		return r.parser.SkipValue()
 	case t.Kind() == reflect.Pointer:
 		return r.value(t.Elem())
@@ -97,8 +100,11 @@ func (r *renamer) member(t reflect.Type) error {
 		return r.parser.SkipValue()
 	}
 	if f.Alias != "" {
-		end := int(r.parser.InputOffset())
-		r.out = AppendText(append(r.out, r.in[r.copied:end-len(quoted)]...), f.Alias)
+		expected, end := f.Alias, int(r.parser.InputOffset())
+		if isOfCell := string(t.FieldByIndex(f.Path).Tag) != f.Tag; isOfCell {
+			expected = f.Key
+		}
+		r.out = AppendText(append(r.out, r.in[r.copied:end-len(quoted)]...), expected)
 		r.copied = end
 	}
 	return r.value(f.Type)

@@ -2,14 +2,13 @@ package plainjson
 
 import (
 	"bytes"
-	"encoding"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 
+	celljson "farm/internal/base/text/celljson"
 	"farm/internal/base/text/jsonfields"
 )
 
@@ -103,17 +102,25 @@ func (s lossSearch) findInStruct(v reflect.Value) string {
 // knownFields has the results of FieldsOf by their types.
 var knownFields sync.Map
 
-// FieldsOf is jsonfields.All without the state of embedded locks. Callers must not change the list.
+// FieldsOf is jsonfields.All with the declared tags, and without the state of embedded locks. Callers must not change the list.
 func FieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
 	fields, known := knownFields.Load(t)
 	if !known {
 		isInLock := func(f jsonField) bool { // as the state of an embedded sync.Mutex is
 			return len(f.Path) > 1 && t.FieldByIndex(f.Path[:len(f.Path)-1]).Type.PkgPath() == "sync"
 		}
-		fields = slices.DeleteFunc(jsonfields.All(t, jsonfields.Reflected), isInLock)
+		fields = slices.DeleteFunc(jsonfields.All(t, declaredShape), isInLock)
 		knownFields.Store(t, fields)
 	}
 	return fields.([]jsonField)
+}
+
+func declaredShape(t reflect.Type) jsonfields.Shape[reflect.Type] {
+	s := jsonfields.Reflected(t)
+	for i, f := range s.Fields {
+		s.Fields[i].Tag = celljson.DeclaredTag(reflect.StructTag(f.Tag))
+	}
+	return s
 }
 
 func isLostData(f jsonField) bool {
@@ -137,17 +144,13 @@ func writesItself(v reflect.Value) bool {
 	if v.CanAddr() && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
 		t = reflect.PointerTo(t)
 	}
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	return WritesItself(t)
 }
 
 // hasFormInResults is writesItself for the JSON of results, which also has the text of an error and the digits of a big.Int.
 func hasFormInResults(v reflect.Value) bool {
 	p := reflect.PointerTo(v.Type())
-	forms := []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[error]()}
-	return writesItself(v) || slices.ContainsFunc(forms, p.Implements) || v.Type() == reflect.TypeFor[strings.Builder]()
+	return writesItself(v) || WritesItself(p) || p.Implements(reflect.TypeFor[error]()) || v.Type() == reflect.TypeFor[strings.Builder]()
 }
 
-func readsItself(v reflect.Value) bool {
-	p := reflect.PointerTo(v.Type())
-	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
+func readsItself(v reflect.Value) bool { return ReadsItself(v.Type()) }

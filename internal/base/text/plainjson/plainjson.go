@@ -5,6 +5,7 @@ package plainjson
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -70,9 +71,11 @@ func OrNull(j []byte) []byte {
 	return j
 }
 
-// MayLack reports whether the JSON of a value has what encoding/json writes for data that it cannot show: an empty
-// object, or the replacement for invalid UTF-8.
-func MayLack(j []byte) bool { return bytes.Contains(j, []byte("{}")) || HasReplacement(j) }
+// MayDiffer reports whether farm's JSON for a result may differ from j, which is that of Marshal. Such a text has aliases, or
+// what encoding/json writes for data that it cannot show: an empty object, or the replacement for invalid UTF-8.
+func MayDiffer(result any, j []byte) bool {
+	return bytes.Contains(j, []byte("{}")) || HasReplacement(j) || HasAlias(reflect.TypeOf(result))
+}
 
 // HasReplacement reports whether a JSON text has the replacement for invalid UTF-8.
 func HasReplacement(j []byte) bool {

@@ -148,7 +148,7 @@ func unfoldable(t types.Type, seen map[types.Type]bool) types.Type {
 }
 
 // jsonMethods are the methods that change the JSON of a type.
-var jsonMethods = []string{"MarshalJSON", "MarshalText", "UnmarshalJSON", "UnmarshalText"}
+var jsonMethods = []string{"MarshalJSON", "MarshalJSONTo", "MarshalText", "UnmarshalJSON", "UnmarshalJSONFrom", "UnmarshalText"}
 
 // isNoData reports whether a type is a channel or a function without methods for JSON.
 func isNoData(t types.Type) bool {

@@ -41,7 +41,7 @@ func (c *caller) checkKeys(t reflect.Type, j []byte) error {
 func missedKey(t reflect.Type, tree any) (key, field string) {
 	object, _ := tree.(map[string]any)
 	elements, _ := tree.([]any)
-	if len(object)+len(elements) == 0 || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	if len(object)+len(elements) == 0 || plainjson.ReadsJSON(t) {
 		return "", ""
 	}
 	switch t.Kind() {

@@ -74,7 +74,7 @@ func (t *Task) Result(id string, v any) error {
 	case d.Missing != "":
 		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
 	}
-	decode := json.Unmarshal
+	decode := plainjson.Unmarshal
 	if d.Type == argv.OutputType {
 		decode = argv.UnmarshalOutput
 	}

@@ -2,11 +2,13 @@ package host
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"math/big"
 	"net/url"
 	"reflect"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -28,6 +30,47 @@ type post struct {
 	Text  string
 	Extra *structpb.Struct // has JSON methods, and is {} if it is empty, so farm does not leave the JSON to encoding/json
 	At    *timestamppb.Timestamp
+}
+
+// cents is a number of euros in JSON.
+type cents int
+
+func (c cents) MarshalJSONTo(e *jsontext.Encoder) error {
+	return e.WriteToken(jsontext.Int(int64(c) / 100))
+}
+
+func (c *cents) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	j, _ := d.ReadValue() // an error leaves no number
+	euros, err := strconv.Atoi(string(j))
+	*c = cents(100 * euros)
+	return err
+}
+
+func TestCallsUseTheStreamingMethodsOfJSON(t *testing.T) {
+	type price struct {
+		Cents cents
+		Empty struct{}
+	}
+	c, _ := callerOf(reflect.ValueOf(func(p price) price { return price{Cents: p.Cents + 100} }), nil, &protocol.Request{})
+	if r := c.call([]byte(`{"Cents":12}`)); string(r.JSON) != `{"Cents":13,"Empty":{}}` {
+		t.Errorf("got %s, %s", r.JSON, r.Error)
+	}
+}
+
+func TestTagWithASymbolHasOneKeyInResults(t *testing.T) {
+	type sale struct {
+		Amount int `json:"Amount (€)"`
+	}
+	if r := encode(reflect.ValueOf([]sale{{4}}), false); string(r.JSON) != `[{"Amount":4}]` {
+		t.Errorf("got %s, %s", r.JSON, r.Error)
+	}
+	for _, j := range []string{`{"Amount":4}`, `{"Amount (€)":4}`} {
+		var got sale
+		task := &Task{Request: &protocol.Request{After: map[string]protocol.Dependency{"a": {JSON: []byte(j)}}}}
+		if err := task.Result("a", &got); err != nil || got.Amount != 4 {
+			t.Errorf("%s gives %v, %v", j, got, err)
+		}
+	}
 }
 
 func TestJSONOfProtobufMessages(t *testing.T) {

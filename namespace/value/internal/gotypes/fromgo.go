@@ -159,7 +159,7 @@ func (s *sentPlanner) marshaler(pl *codec.Plan, addressable bool) func(reflect.V
 // isPointerMarshaler reports whether only a pointer to a type has its JSON method. A struct without exported fields does
 // not count, because its JSON would be empty without the method.
 func isPointerMarshaler(pl *codec.Plan) bool {
-	if !travelsAsJSON(pl) || pl.Type.Implements(valuejson.MethodTypes["MarshalJSON"]) || pl.Type.Implements(valuejson.MethodTypes["MarshalText"]) {
+	if !travelsAsJSON(pl) || plainjson.WritesItself(pl.Type) {
 		return false
 	}
 	return pl.Type.Kind() != reflect.Struct || len(valuejson.Fields(pl, valuejson.PlanShape)) > 0

@@ -1,10 +1,9 @@
 package gotypes
 
 import (
-	"encoding"
-	"encoding/json"
 	"reflect"
 
+	"farm/internal/base/text/plainjson"
 	"farm/namespace/value/internal/codec"
 )
 
@@ -25,9 +24,6 @@ type visit struct {
 	p   uintptr
 	typ reflect.Type
 }
-
-var jsonMethodTypes = []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler](),
-	reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
 
 // value reports whether v, or any value inside it, has a JSON method.
 func (o *ownJSON) value(v reflect.Value, depth int) bool {
@@ -79,12 +75,8 @@ func (o *ownJSON) typ(t reflect.Type) (own, held bool) {
 	if pkg, _ := codec.StoredName(t); codec.IsStdPackage(pkg) {
 		return false, false
 	}
-	if t.Name() != "" && t.Kind() != reflect.Interface {
-		for _, m := range jsonMethodTypes {
-			if t.Implements(m) || reflect.PointerTo(t).Implements(m) {
-				return true, false
-			}
-		}
+	if t.Name() != "" && (plainjson.WritesItself(reflect.PointerTo(t)) || plainjson.ReadsItself(t)) {
+		return true, false
 	}
 	if held, known := o.types[t]; known {
 		return false, held

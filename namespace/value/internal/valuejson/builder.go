@@ -3,7 +3,6 @@ package valuejson
 import (
 	"bytes"
 	"cmp"
-	"encoding"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -641,11 +640,7 @@ func embeddedUnmarshaler(pl *codec.Plan) *Field[*codec.Plan] {
 
 // hasUnmarshaler reports whether a standard library type has a method that reads JSON.
 func hasUnmarshaler(pl *codec.Plan) bool {
-	if pl.Type == nil {
-		return false
-	}
-	p := reflect.PointerTo(pl.Type)
-	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+	return pl.Type != nil && plainjson.ReadsItself(pl.Type)
 }
 
 // structFields encodes a struct with the given fields. The first level steps of their paths lead

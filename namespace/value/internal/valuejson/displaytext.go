@@ -59,7 +59,7 @@ func showsString(t reflect.Type) bool {
 		return false
 	}
 	p := reflect.PointerTo(t)
-	return p.Implements(stringerType) && t.PkgPath() != "image" && !(codec.IsStdPackage(t.PkgPath()) && (marshalsItself(p) || t.Name() == "Number"))
+	return p.Implements(stringerType) && t.PkgPath() != "image" && !(codec.IsStdPackage(t.PkgPath()) && (plainjson.WritesItself(p) || t.Name() == "Number"))
 }
 
 // stringSearch looks for a value with the method String.
@@ -172,7 +172,7 @@ func (w *textWriter) showAccessible(v reflect.Value) error {
 		return w.showMatrix(pointer)
 	case k == reflect.Func || k == reflect.Chan || k == reflect.UnsafePointer:
 		return w.standard(nil)
-	case isScalar(t) || marshalsItself(pointer.Type()):
+	case isScalar(t) || plainjson.WritesItself(pointer.Type()):
 		return w.value(v, "")
 	case k == reflect.Struct:
 		return w.showStruct(v)

@@ -18,10 +18,7 @@ import (
 // This file converts values whose types have JSON methods. It calls only the methods through
 // encoding/json, which refuses NaN and similar values, and whose output depends on the Go version.
 
-var (
-	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
-	jsonMarshaler = reflect.TypeFor[json.Marshaler]()
-)
+var textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
 
 // MarshalWithMethods returns the JSON of v in the notation of Marshal, and calls the JSON methods
 // of its types. A JSON of more than maxBytes is a *codec.LimitError.
@@ -88,10 +85,6 @@ func receiver(v reflect.Value) reflect.Value {
 	return v
 }
 
-func marshalsItself(t reflect.Type) bool {
-	return t.Implements(jsonMarshaler) || t.Implements(textMarshaler)
-}
-
 // value writes v. step is the path from its parent to v.
 func (w *methodWriter) value(v reflect.Value, step string) error {
 	if step != "" {
@@ -101,7 +94,7 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 	if err := w.checkLimits(); err != nil {
 		return err
 	}
-	if r := receiver(v); marshalsItself(r.Type()) && r.CanInterface() {
+	if r := receiver(v); plainjson.WritesItself(r.Type()) && r.CanInterface() {
 		return w.byMethod(r)
 	}
 	switch v.Kind() {
@@ -192,7 +185,7 @@ func (w *methodWriter) object(v reflect.Value) error {
 		if err := w.value(field, "."+f.Name); err != nil {
 			return err
 		}
-		if f.Quoted && !marshalsItself(receiver(field).Type()) {
+		if f.Quoted && !plainjson.WritesItself(receiver(field).Type()) {
 			if text := string(w.out[from:]); text != "null" && (text[0] != '"' || !reflect.Indirect(field).CanFloat()) {
 				w.out = plainjson.AppendText(w.out[:from], text)
 			}
@@ -311,8 +304,7 @@ func reflectShape(t reflect.Type) Shape[reflect.Type] {
 	return s
 }
 
-// HasUnmarshaler reports whether t, or the type of a field or element in it, has the method
-// UnmarshalJSON or UnmarshalText.
+// HasUnmarshaler reports whether t, or the type of a field or element in it, has a method that reads its JSON.
 func HasUnmarshaler(t reflect.Type) bool { return findUnmarshaler(t, map[reflect.Type]bool{}) }
 
 func findUnmarshaler(t reflect.Type, seen map[reflect.Type]bool) bool {
@@ -473,13 +465,7 @@ func (r methodReader) entries(v reflect.Value, n Node) {
 }
 
 // ImplementsUnmarshaler reports whether a type has methods that json.Unmarshal calls.
-func ImplementsUnmarshaler(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
+func ImplementsUnmarshaler(t reflect.Type) bool { return plainjson.ReadsItself(t) }
 
 // ImplementsMarshaler reports whether a type has methods that json.Marshal calls.
-func ImplementsMarshaler(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.Implements(MethodTypes["MarshalJSON"]) || p.Implements(MethodTypes["MarshalText"])
-}
+func ImplementsMarshaler(t reflect.Type) bool { return plainjson.WritesItself(reflect.PointerTo(t)) }

@@ -81,7 +81,7 @@ func (w *methodWriter) text(s string) error {
 // byMethod writes a value whose type has a JSON method.
 func (w *methodWriter) byMethod(v reflect.Value) error {
 	m, isText := reflect.TypeAssert[encoding.TextMarshaler](v)
-	if !w.result || !isText || v.Type().Implements(jsonMarshaler) || v.Kind() == reflect.Interface || v.Kind() == reflect.Pointer && v.IsNil() {
+	if !w.result || !isText || plainjson.WritesJSON(v.Type()) || v.Kind() == reflect.Interface || v.Kind() == reflect.Pointer && v.IsNil() {
 		return w.standard(v.Interface())
 	}
 	text, err := m.MarshalText()
@@ -98,7 +98,7 @@ func (w *methodWriter) emptiedValue(v reflect.Value) error {
 		variable.Set(v)
 		v = variable
 	}
-	if marshalsItself(v.Addr().Type()) {
+	if plainjson.WritesItself(v.Addr().Type()) {
 		return w.byMethod(v.Addr())
 	}
 	switch x := v.Addr().Interface().(type) {
