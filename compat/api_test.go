@@ -257,6 +257,9 @@ func (d describer) typ(t types.Type) string {
 		if name == "" {
 			name, _, _ = strings.Cut(types.TypeString(t, (*types.Package).Name), "[")
 		}
+		if name == "jsontext.Value" { // the lists of releases have the name of its alias
+			name = "json.RawMessage"
+		}
 		if t.TypeArgs().Len() > 0 {
 			name += "[" + d.list(slices.Collect(t.TypeArgs().Types())) + "]"
 		}

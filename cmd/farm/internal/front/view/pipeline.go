@@ -25,7 +25,6 @@ type StageJSON struct {
 	After     []string     `json:"after,omitempty" about:"further jobs that must succeed first (--after)"`
 	Inputs    uint64       `json:"inputs" about:"number of inputs"`
 	Done      uint64       `json:"done" about:"number of inputs with a result"`
-	Reused    uint64       `json:"reused" about:"number of those that --reuse has taken from earlier tasks"`
 	Skipped   uint64       `json:"skipped" about:"number of inputs that have not run, because an earlier job lacks a result"`
 	Failed    uint64       `json:"failed" about:"number of failed tasks, with those of the fold, and without skipped and cancelled ones"`
 	Cancelled uint64       `json:"cancelled" about:"number of cancelled tasks"`
@@ -36,7 +35,7 @@ type StageJSON struct {
 // Pipeline returns the object for the stages of a pipeline.
 func Pipeline(stages []*tasks.Job) (p PipelineJSON) {
 	for _, j := range stages {
-		s := StageJSON{ID: j.ID, State: j.State, Inputs: j.Inputs, Done: j.Done, Reused: j.Reused, Skipped: j.Skipped,
+		s := StageJSON{ID: j.ID, State: j.State, Inputs: j.Inputs, Done: j.Done, Skipped: j.Skipped,
 			Failed: j.FailedTasks(), Cancelled: j.Cancelled + j.FoldCancelled, Running: j.Running, Waiting: jobWait(j)}
 		s.From, s.FromAll, s.After = j.Earlier()
 		p.Stages = append(p.Stages, s)
