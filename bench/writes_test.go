@@ -103,7 +103,8 @@ func measureRewrite(b *testing.B, client *tasks.Client) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	fill, rewrite := program.Method("List.Fill", 3_125_000), program.Method("List.Rewrite")
+	factor := 1 + rand.Float64() // the farm must not have the numbers from an earlier run
+	fill, rewrite := program.Method("List.Fill", 3_125_000), program.Method("List.Rewrite", factor)
 	fill.Namespace, rewrite.Namespace = "list", "list"
 	timeTask(b, client, fill)
 	var times []float64

@@ -22,9 +22,9 @@ func (s *List) Read() int { return int(s.Numbers[0]) }
 func (s *List) Change()   { s.Numbers[0]++ }
 
 // Rewrite changes all numbers, for BenchmarkWrites.
-func (s *List) Rewrite() {
+func (s *List) Rewrite(factor float64) {
 	for i := range s.Numbers {
-		s.Numbers[i] *= 1.01
+		s.Numbers[i] *= factor
 	}
 }
 
