@@ -111,6 +111,7 @@ bench-all: build ## measure the figures of docs/performance.md, in 20 to 40 minu
 	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,rounds,objects,reads,tasks,map,commands,small,files $(PEERS)"
 	$(GO) test ./bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
+	$(GO) test ./bench -run XXX -count 3 -bench Writes -benchtime 7x
 	$(GO) test ./bench -run XXX -count 3 -bench Submit -benchtime 9x
 	$(GO) test ./bench -run XXX -count 3 -bench 'ContextResume|Customers' -benchtime 1x -v
 	$(GO) test ./engine/bench -run XXX -count 3 -bench Engines -benchtime 1x

@@ -655,7 +655,7 @@ components:
         text: {type: string, description: "the same as a sentence for people"}
     Stage:
       type: object
-      required: [id, state, inputs, done, reused, skipped, failed, cancelled, running]
+      required: [id, state, inputs, done, skipped, failed, cancelled, running]
       properties:
         id: {type: string, description: "ID of the job"}
         state: {type: string, description: "state of the job"}
@@ -664,7 +664,6 @@ components:
         after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
         inputs: {type: integer, format: int64, description: "number of inputs"}
         done: {type: integer, format: int64, description: "number of inputs with a result"}
-        reused: {type: integer, format: int64, description: "number of those that --reuse has taken from earlier tasks"}
         skipped: {type: integer, format: int64, description: "number of inputs that have not run, because an earlier job lacks a result"}
         failed: {type: integer, format: int64, description: "number of failed tasks, with those of the fold, and without skipped and cancelled ones"}
         cancelled: {type: integer, format: int64, description: "number of cancelled tasks"}
