@@ -19,7 +19,7 @@ MAINTAINER ?=
 # New module path for "make module-path".
 MODULE ?=
 # Path of golangci-lint. Without it, the go command builds the version in tools/go.mod.
-LINT ?= $(shell $(GO) tool -modfile=tools/go.mod -n golangci-lint)
+GOLANGCI_LINT ?= $(shell $(GO) tool -modfile=tools/go.mod -n golangci-lint)
 # Modules that "make lint" checks.
 LINTED ?= . tools/dist examples/sweep bench/peers
 
@@ -93,7 +93,7 @@ lint: ## check farm's own rules and the types for macOS and Windows, and run gol
 	$(GO) vet ./api
 	GOOS=darwin GOARCH=arm64 $(GO) list -deps -json ./cmd/farm ./tasks/... | $(GO) run ./internal/dev/typecheck
 	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./internal/dev/typecheck
-	lint="$(LINT)" && for module in $(LINTED); do (cd $$module && GOGC=400 GOMEMLIMIT=6GiB "$$lint" run) || exit; done
+	lint="$(GOLANGCI_LINT)" && for module in $(LINTED); do (cd $$module && GOGC=400 GOMEMLIMIT=6GiB "$$lint" run) || exit; done
 
 sim: ## simulate farms in one process, with tasks, objects, steps and pipelines, each for SECONDS=60 SEED=1
 	@mkdir -p bin
