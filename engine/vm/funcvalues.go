@@ -116,7 +116,7 @@ func describeCode(fn *ssa.Function) (f FuncDescription, err error) {
 		return f, errors.New("a function without a declaration")
 	}
 	args := root.TypeArgs()
-	args = args[len(args)-obj.Signature().TypeParams().Len():] // those of the receiver come first
+	args = args[len(args)-obj.Signature().TypeParams().Len():] // skips the receiver's type arguments
 	method := func(kind string, recv types.Type) (string, []types.Type) {
 		return kind + " " + fullTypeString(recv) + " " + obj.Name() + typeArgList(args), append([]types.Type{recv}, args...)
 	}

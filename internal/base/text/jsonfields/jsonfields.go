@@ -169,7 +169,8 @@ func aliasIn(name string) string {
 		return name
 	}
 	for i, c := range name {
-		isPart := c == '_' || unicode.IsLetter(c) || (i > 0 && unicode.IsNumber(c))
+		isLaterDigit := i > 0 && unicode.IsNumber(c)
+		isPart := c == '_' || unicode.IsLetter(c) || isLaterDigit
 		if !isPart {
 			return name[:i]
 		}

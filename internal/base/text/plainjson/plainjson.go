@@ -71,8 +71,8 @@ func OrNull(j []byte) []byte {
 	return j
 }
 
-// MayDiffer reports whether farm's JSON for a result may differ from j, which is that of Marshal. Such a text has aliases, or
-// what encoding/json writes for data that it cannot show: an empty object, or the replacement for invalid UTF-8.
+// MayDiffer reports whether farm's own JSON for a result may differ from j, the output of Marshal. Marshal writes an empty
+// object for unexported data, replaces invalid UTF-8, and uses the alias of a field as its key.
 func MayDiffer(result any, j []byte) bool {
 	return bytes.Contains(j, []byte("{}")) || HasReplacement(j) || HasAlias(reflect.TypeOf(result))
 }

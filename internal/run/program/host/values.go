@@ -291,7 +291,8 @@ func marshal(v reflect.Value) ([]byte, error) {
 		x = fmt.Sprintf("%s", x)
 	}
 	j, err := plainjson.Marshal(x) // much faster
-	if err == nil && !plainjson.MayDiffer(x, j) && (len(j) <= deepJSON || len(j) > protocol.MaxResult || json.Valid(j)) {
+	isTooDeep := func() bool { return len(j) > deepJSON && len(j) <= protocol.MaxResult && !json.Valid(j) }
+	if err == nil && !plainjson.MayDiffer(x, j) && !isTooDeep() {
 		return j, nil
 	}
 	return value.MarshalResult(x, protocol.MaxResult)

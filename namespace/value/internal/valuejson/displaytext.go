@@ -59,7 +59,11 @@ func showsString(t reflect.Type) bool {
 		return false
 	}
 	p := reflect.PointerTo(t)
-	return p.Implements(stringerType) && t.PkgPath() != "image" && !(codec.IsStdPackage(t.PkgPath()) && (plainjson.WritesItself(p) || t.Name() == "Number"))
+	if !p.Implements(stringerType) || t.PkgPath() == "image" {
+		return false
+	}
+	hasOwnJSON := plainjson.WritesItself(p) || t.Name() == "Number"
+	return !hasOwnJSON || !codec.IsStdPackage(t.PkgPath())
 }
 
 // stringSearch looks for a value with the method String.

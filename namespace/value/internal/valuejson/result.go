@@ -81,7 +81,8 @@ func (w *methodWriter) text(s string) error {
 // byMethod writes a value whose type has a JSON method.
 func (w *methodWriter) byMethod(v reflect.Value) error {
 	m, isText := reflect.TypeAssert[encoding.TextMarshaler](v)
-	if !w.result || !isText || plainjson.WritesJSON(v.Type()) || v.Kind() == reflect.Interface || (v.Kind() == reflect.Pointer && v.IsNil()) {
+	mayBeNull := v.Kind() == reflect.Interface || (v.Kind() == reflect.Pointer && v.IsNil())
+	if !w.result || !isText || plainjson.WritesJSON(v.Type()) || mayBeNull {
 		return w.standard(v.Interface())
 	}
 	text, err := m.MarshalText()

@@ -202,7 +202,8 @@ func declares(tokens []lexeme) bool {
 	if is(params, token.LBRACK) { // a generic method has its parameters before the body, unlike a literal with a generic result
 		params += slices.IndexFunc(tokens[params:], func(l lexeme) bool { return l.tok == token.LPAREN || l.tok == token.LBRACE })
 	}
-	return is(1, token.IDENT) || (receiverEnd > 0 && is(receiverEnd+1, token.IDENT) && is(params, token.LPAREN))
+	isMethod := receiverEnd > 0 && is(receiverEnd+1, token.IDENT) && is(params, token.LPAREN)
+	return is(1, token.IDENT) || isMethod
 }
 
 // cellDecls returns the cell as declarations. Only the current piece keeps the body of its function.
