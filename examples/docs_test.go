@@ -166,12 +166,12 @@ func withFreePorts(t *testing.T, script string) string {
 // of the page ends with exitSkipped.
 var needsOfPages = map[string]string{
 	"methods.md":   allows + "program",
-	"deploy.md":    allows + "program && command -v curl && command -v jq",
+	"objects.md":   allows + "program && command -v curl && command -v jq",
 	"incidents.md": allows + "program",
 	"messages.md":  allows + "program",
 	"types.md":     allows + "program",
 	"programs.md":  allows + "program",
-	"commands.md":  runsCommands,
+	"run.md":       runsCommands,
 	"jobs.md":      runsCommands,
 	"pipelines.md": runsCommands,
 	"workflows.md": runsCommands,
@@ -194,7 +194,7 @@ const ready = `for i in $(seq 300); do [ -s .farm/cluster.json ] && break; sleep
 
 func TestStart(t *testing.T) {
 	tier.Gate(t)
-	runPage(t, "../docs/start.md", "")
+	runPage(t, "../docs/tutorial.md", "")
 }
 
 const readme = "../README.md"
@@ -266,8 +266,8 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
-		"workers", "handlers", "incidents", "steps", "faq", "troubleshooting",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "objects", "run", "transactions", "backup", "security",
+		"workers", "handlers", "incidents", "loops", "faq", "troubleshooting",
 		"messages", "types", "pipelines", "coming-from/workflows", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
@@ -289,7 +289,7 @@ func TestGuideOnArrays(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	runPage(t, "../docs/arrays.md", bin)
+	runPage(t, "../docs/numpy.md", bin)
 }
 
 // pages returns all pages of the project.

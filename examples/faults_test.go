@@ -17,5 +17,5 @@ func TestFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
-	runPage(t, "../docs/faults.md", "")
+	runPage(t, "../docs/testing.md", "")
 }

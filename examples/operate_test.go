@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	operatePage = "../docs/operate.md"
+	operatePage = "../docs/nodes.md"
 	backupPage  = "../docs/backup.md"
 )
 
-// site has the three machines of docs/operate.md. Each machine is a folder, and its addresses are ports on loopback.
+// site has the three machines of docs/nodes.md. Each machine is a folder, and its addresses are ports on loopback.
 type site struct {
 	*testing.T
 	dir       string
@@ -208,7 +208,7 @@ func (s *site) stop() {
 	}
 }
 
-// TestOperatePages follows the steps of docs/operate.md through the life of one farm, and then
+// TestOperatePages follows the steps of docs/nodes.md through the life of one farm, and then
 // restores that farm as docs/backup.md describes.
 func TestOperatePages(t *testing.T) {
 	tier.Nightly(t)

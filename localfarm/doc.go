@@ -6,7 +6,7 @@
 // with the farm command "node". It never affects processes that it did not start, and it
 // never changes the data of nodes.
 //
-// [Cluster.Chaos] kills nodes and a worker under a load of your own. docs/faults.md has a
+// [Cluster.Chaos] kills nodes and a worker under a load of your own. docs/testing.md has a
 // complete test.
 //
 // The folder contains, for i from 1:

@@ -79,7 +79,7 @@ type Task struct {
 	Command []string
 	Env     map[string]string
 	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative paths travel too.
-	// Bash stops at the first command or stage of a pipe that fails; docs/commands.md has the rules.
+	// Bash stops at the first command or stage of a pipe that fails; docs/run.md has the rules.
 	Shell, Bash bool
 	// A Command does not start if its script reads a variable that this process has, and the run lacks. IgnoreExported
 	// turns that off, for a server that submits the commands of other people.

@@ -57,7 +57,7 @@ type Map struct {
 	// a function of that package, unless Source declares it.
 	Program *Program
 	// Command, instead of Call, is a command line to run for each input, each time in a task of its own. {} stands
-	// for the input, and {NAME} for a member of an input that is an object; docs/commands.md lists all
+	// for the input, and {NAME} for a member of an input that is an object; docs/run.md lists all
 	// placeholders. With Shell or Bash, a shell runs the line, and inputs still stay text. Source and Strict are only
 	// for the fold; without Source, FoldNamespace must have the function. Task describes Env and the results.
 	Command []string
@@ -68,7 +68,7 @@ type Map struct {
 	IgnoreExported bool
 	// Here runs each Command in the current folder of this process, with its search paths, home and locale. Only workers
 	// that see the same folder get the tasks. No file travels, so Shared and InputFiles only declare files. It needs
-	// a file in the folder .farm-here until all inputs have succeeded. See docs/commands.md.
+	// a file in the folder .farm-here until all inputs have succeeded. See docs/run.md.
 	Here bool
 	// Shared, KeepFiles, DiscardFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
 	// ResultOptions for the kept files.

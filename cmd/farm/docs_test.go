@@ -40,7 +40,7 @@ func TestCommandsOfPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		shown, said := farmCommands(string(b))
-		if filepath.Base(page) == "commands.md" {
+		if filepath.Base(page) == "command-line.md" {
 			shown = nil // the page has usage lines, and examples that another test runs
 		}
 		for _, words := range append(shown, said...) {

@@ -32,7 +32,7 @@ var limitTables = []struct {
 		{"a variable, or several that share memory, encoded: 512 MiB of data with its types", "namespace.DefaultMaxValue", "bytes"},
 		{"pointers, slices and maps in a value that farm converts to another type", "namespace/value.DefaultMaxNodes", "number"},
 		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
-		{"namespaces, as far as they fit into the [memory of the nodes](../operate.md#memory)", "scheduler.MaxNamespaces", "number"},
+		{"namespaces, as far as they fit into the [memory of the nodes](../nodes.md#memory)", "scheduler.MaxNamespaces", "number"},
 		{"versions to which a namespace can be restored", "scheduler.HistoryVersions", "number"},
 		{"memory of a cell, without `--memory`", "worker.DefaultMemoryBytes", "bytes"},
 		{"time of one attempt, without `--timeout`; a command has no limit", "worker.DefaultTimeout", "time"},

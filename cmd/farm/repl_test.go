@@ -24,7 +24,7 @@ func TestReplScript(t *testing.T) {
 	for script, want := range map[string]commandResult{
 		"panic(1) // fail panic boom\n\n2 // value 2": {exitFailed, "", "panic: boom\n"},
 		"x := 1\ny := nope":                           {exitFailed, "", "   2 | y := nope\n     |      ^ undefined: nope\n"},
-		"import \"os/exec\"":                          {exitRefused, "", "   1 | import \"os/exec\"\n     |        ^ package \"os/exec\" is not allowed: a cell has no files and no processes; \"farm run\" runs commands (docs/commands.md)\n"},
+		"import \"os/exec\"":                          {exitRefused, "", "   1 | import \"os/exec\"\n     |        ^ package \"os/exec\" is not allowed: a cell has no files and no processes; \"farm run\" runs commands (docs/run.md)\n"},
 		":nope":                                       {exitUsage, "", "farm: there is no command :nope; :help lists them\n"},
 		":type x y z":                                 {exitFailed, "", "farm: not found: the namespace has no name x y z\n"},
 		":vars now":                                   {exitUsage, "", "farm: usage: :vars\n"},

@@ -62,7 +62,7 @@ func (f restartFarm) awaitRound(loop string) {
 	})
 }
 
-// guideScript is the example of a loop in docs/steps.md, with names of its own.
+// guideScript is the example of a loop in docs/loops.md, with names of its own.
 type guideScript struct {
 	restartFarm
 	prefix   string
@@ -73,7 +73,7 @@ type guideScript struct {
 const loopLine = 1 // of the script's commands
 
 func (f restartFarm) script(prefix string) guideScript {
-	page, err := os.ReadFile("../../docs/steps.md")
+	page, err := os.ReadFile("../../docs/loops.md")
 	if err != nil {
 		f.Fatal(err)
 	}

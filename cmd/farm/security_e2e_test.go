@@ -55,7 +55,7 @@ func awaitReady(t *testing.T, nodes ...*runningNode) {
 	}
 }
 
-// The test follows the life of a secured farm of three nodes, as docs/operate.md starts it.
+// The test follows the life of a secured farm of three nodes, as docs/nodes.md starts it.
 func TestSecuredFarm(t *testing.T) {
 	tier.Gate(t)
 	t.Parallel()

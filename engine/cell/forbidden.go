@@ -114,7 +114,7 @@ func whyPackageForbidden(path string) string {
 	case packages.IsGonum(path):
 		return "cells can import these packages of gonum: " + strings.ReplaceAll(strings.Join(packages.Gonum, ", "), packages.GonumPath, "") + useProgram
 	case path == "os/exec":
-		return `a cell has no files and no processes; "farm run" runs commands (docs/commands.md)`
+		return `a cell has no files and no processes; "farm run" runs commands (docs/run.md)`
 	case path == "os" || strings.HasPrefix(path, "os/") || path == "io/ioutil" || path == "embed":
 		return "a cell has no files and no processes" + useProgram
 	case path == "net" || strings.HasPrefix(path, "net/"):

@@ -48,7 +48,7 @@ func TestTenThousandAccounts(t *testing.T) {
 
 func runProduction(t *testing.T, accounts, atOnce int) {
 	p := &production{
-		customers: &customers{Site: site.Start(t, site.Options{AtOnce: atOnce, DeployPage: "../../docs/deploy.md"}), model: newModel()},
+		customers: &customers{Site: site.Start(t, site.Options{AtOnce: atOnce, DeployPage: "../../docs/objects.md"}), model: newModel()},
 		t:         t,
 		source:    t.TempDir(),
 		leavers:   2 + accounts/100,

@@ -103,7 +103,7 @@ func startProduction(t *testing.T) *production {
 	must(t, err)
 	t.Cleanup(func() { must(t, p.admin.Close()) })
 
-	guide, err := os.ReadFile("../../docs/state.md")
+	guide, err := os.ReadFile("../../docs/handler-state.md")
 	must(t, err)
 	for _, line := range regexp.MustCompile(`(?m)^farm token create .*`).FindAllString(string(guide), -1) {
 		cmd := p.command("sh", "-c", "./"+line)

@@ -59,7 +59,7 @@ func expire(ctx context.Context, name string) (none, error) {
 	return none{}, home.Drop()
 }
 
-// The carts of docs/state.md end 30 days after their last use.
+// The carts of docs/handler-state.md end 30 days after their last use.
 func TestExpiryOfTheGuide(t *testing.T) {
 	const day = 24 * time.Hour
 	s, mux := &shop{Farm: taskstest.New(t), t: t}, tasks.NewMux()
@@ -93,7 +93,7 @@ func TestExpiryOfTheGuide(t *testing.T) {
 	s.Advance(2 * day)
 	wantCarts("")
 
-	guide, err := os.ReadFile("../../docs/state.md")
+	guide, err := os.ReadFile("../../docs/handler-state.md")
 	s.must(err)
 	source, err := os.ReadFile("drop_test.go")
 	s.must(err)

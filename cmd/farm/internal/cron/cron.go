@@ -108,7 +108,7 @@ func (a *actions) cronAddCommand() *cli.Command {
 			"farm submits the task exactly once for each time. Its ID contains NAME and the time in UTC, such as " +
 			"nightly.20261127T023000Z. Adding the same schedule again changes nothing.\n\n" +
 			"A FOLDER is a program (docs/programs.md): farm compiles it now, and each task runs these bytes until you replace the schedule. " +
-			"Without a FOLDER, the words after -- are a command (docs/commands.md).\n\n" +
+			"Without a FOLDER, the words after -- are a command (docs/run.md).\n\n" +
 			"When daylight saving time begins or ends, a schedule whose minute or hour begins with * keeps its intervals. Any " +
 			"other schedule runs once for each of its times: the first time if clocks show it twice, and at the change if they " +
 			"skip it.",

@@ -68,7 +68,7 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal). FARM_LOG_STORE changes that default", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token", Destination: &o.open},
 			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this machine, and leave them to workers", Destination: &o.noWork},
-			cmdline.DurationFlag("kill-every", "kill and restart a node every `DURATION`, from 1s to 1h, the leader and a follower in turn; see docs/faults.md", &o.killEvery),
+			cmdline.DurationFlag("kill-every", "kill and restart a node every `DURATION`, from 1s to 1h, the leader and a follower in turn; see docs/testing.md", &o.killEvery),
 			cmdline.NoSandboxFlag(&o.noSandbox),
 			cmdline.GrantFlag(&o.grants),
 			cmdline.PassEnvFlag(&o.passEnv),

@@ -29,7 +29,7 @@ func (a *actions) mapCommand() *cli.Command {
 		Description: "What to run: FILE.go is a plain Go file, which farm interprets (docs/cells.md). It can use neither the disk nor the network. farm refuses " +
 			"a FUNC that changes a package variable, unless the line //farm:cache marks that variable as a memo table.\n\n" +
 			"Inputs: Each record of the input is an argument for FUNC: a JSON value, a row of a table, or a line of text. If FUNC has " +
-			"several parameters, a record is an array of them, or a row with columns of their names. docs/files.md describes " +
+			"several parameters, a record is an array of them, or a row with columns of their names. docs/tables.md describes " +
 			"the formats, and --preview shows the first records.\n\n" +
 			"Inputs: --grid makes the inputs instead: all combinations of the values of its names, which are parameters of FUNC or fields of its " +
 			"struct. The values of the last --grid change fastest.\n\n" +

@@ -57,7 +57,7 @@ func (a *actions) runCommand() *cli.Command {
 			"Failures: An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
 			"time limit unless --timeout sets one.\n\n" +
 			"Detaching and continuing: Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
-			"Workers that you start yourself need --allow commands, and tokens need that right. docs/commands.md describes the environment, the limits and --here.",
+			"Workers that you start yourself need --allow commands, and tokens need that right. docs/run.md describes the environment, the limits and --here.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied. With --slurm, each command has the environment of a batch script", Destination: &o.Here},
 			cmdline.RepeatedFlag("ignore-changes", "with --reuse, or for a job that continues: accept the changes of the files and folders that match `PATTERN`, "+

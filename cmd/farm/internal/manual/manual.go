@@ -2,7 +2,7 @@
 // programs. It never connects to a farm.
 //
 // A Page combines the texts of a *cli.Command with examples.txt and the tables of flag_tables.go. Its
-// sections have no layout, so -h, --help, the man page and docs/reference/commands.md all show them.
+// sections have no layout, so -h, --help, the man page and docs/reference/command-line.md all show them.
 // Pages are made only when somebody asks for help.
 package manual
 

@@ -22,7 +22,7 @@ const maxScatter = 256 << 20
 func (a *actions) scatterCommand() *cli.Command {
 	return &cli.Command{
 		Name: "scatter", Usage: "split a list among namespaces, in order", UsageText: "farm scatter [flags] NS KEY FILE...",
-		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md), or an array of NumPy (.npy), whose first dimension is the list; - is standard input. Each " +
+		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/tables.md), or an array of NumPy (.npy), whose first dimension is the list; - is standard input. Each " +
 			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
 			"gets a type that fits the whole list. " + connect.SelectionHelp + " A running loop gets all parts between the same two rounds. In other namespaces, after an interruption, some can have their part and others not; run the command again.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(), setIDFlag())...),

@@ -10,7 +10,7 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Settings describe data files in the words of the user. docs/files.md explains them. With the zero value, a
+// Settings describe data files in the words of the user. docs/tables.md explains them. With the zero value, a
 // Reader detects everything.
 type Settings struct {
 	Format       string
